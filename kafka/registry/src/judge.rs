@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use common::by_side::BySide;
 use common::ids::TopicName;
 use common::printable;
 use common::reason::Side;
@@ -43,10 +44,10 @@ pub struct Judge {
     has_subject: OnceCell<bool>,
     source_ids: BTreeMap<SchemaId, Option<(Fingerprint, Evidence)>>,
     target_ids: BTreeMap<SchemaId, Option<Fingerprint>>,
-    /// For each side. These ids count only once a compared record has them.
-    prefetched: [BTreeMap<SchemaId, Fingerprint>; 2],
-    /// For each side, by subject and version.
-    references: [BTreeMap<(String, i32), Option<Canonical>>; 2],
+    /// These ids count only once a compared record has them.
+    prefetched: BySide<BTreeMap<SchemaId, Fingerprint>>,
+    /// By subject and version.
+    references: BySide<BTreeMap<(String, i32), Option<Canonical>>>,
     false_ids: usize,
     has_skipped_ids: bool,
     /// For the ids in kept keys without a subject: whether they name a schema that the target lacks.
@@ -111,7 +112,7 @@ impl Judge {
         if let Some(schema) = self.schema_now(side, id)?
             && let Some(canonical) = self.canonical(side, &schema, 0)?
         {
-            self.prefetched[side as usize].insert(id, canonical.fingerprint);
+            self.prefetched[side].insert(id, canonical.fingerprint);
         }
         Ok(())
     }
@@ -197,7 +198,7 @@ impl Judge {
         if self.ignores(id) || !self.may_look_up(id)? {
             return Ok(None);
         }
-        let mut found = self.prefetched[Side::Source as usize].get(&id).map(|known| (*known, Evidence::Certain));
+        let mut found = self.prefetched.source.get(&id).map(|known| (*known, Evidence::Certain));
         if found.is_none()
             && let Some(schema) = self.schema(Side::Source, id)?
             && let Some(canonical) = self.canonical(Side::Source, &schema, 0)?
@@ -284,7 +285,7 @@ impl Judge {
     }
 
     fn fingerprint(&mut self, side: Side, id: SchemaId) -> Result<Option<Fingerprint>, Error> {
-        if let Some(known) = self.prefetched[side as usize].get(&id) {
+        if let Some(known) = self.prefetched[side].get(&id) {
             return Ok(Some(*known));
         }
         let Some(schema) = self.schema(side, id)? else { return Ok(None) };
@@ -332,7 +333,7 @@ impl Judge {
     fn referenced(&mut self, side: Side, reference: &Reference, depth: usize) -> Result<Option<Canonical>, Error> {
         let Reference { subject, version, .. } = reference;
         let key = (subject.clone(), *version);
-        if let Some(known) = self.references[side as usize].get(&key) {
+        if let Some(known) = self.references[side].get(&key) {
             return Ok(known.clone());
         }
         self.check_limits(depth)?;
@@ -346,12 +347,12 @@ impl Judge {
                 return Err(Error::new(ErrorKind::Other, printable::line(&text)));
             }
         };
-        self.references[side as usize].insert(key, canonical.clone());
+        self.references[side].insert(key, canonical.clone());
         Ok(canonical)
     }
 
     fn check_limits(&self, depth: usize) -> Result<(), Error> {
-        let references: usize = self.references.iter().map(BTreeMap::len).sum();
+        let references = self.references.source.len() + self.references.target.len();
         let excess = if depth > REFERENCE_DEPTH_MAX {
             "a schema whose references form a cycle, or have too many levels"
         } else if self.source_ids.len() + self.target_ids.len() + references >= LOOKUPS_MAX {

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use common::reason::Side;
 use serde_json::Value;
 
 use super::commands::{Connection, Route, Setup};
@@ -127,7 +128,7 @@ impl Parts {
                 .map(|(alias, other)| alias.filter(|alias| !alias.is_empty()).unwrap_or(other));
             let connectors = Connectors { source: prefix, checkpoints, worker, overrides: &|_| None };
             let (route, policy) = connectors.route(&mut keys, names, &mut found);
-            for (name, side) in names.into_iter().zip(["source", "target"]) {
+            for (name, side) in names.into_iter().zip(Side::BOTH) {
                 let of_groups = checkpoints.map(|prefix| format!("{prefix}{side}.cluster."));
                 let mut connection =
                     keys.connection(&Vec::from_iter(connectors.client_prefixes(side).into_iter().chain(of_groups)));
@@ -159,10 +160,10 @@ impl Parts {
     }
 
     /// Adds what a connection takes from the workers: they run at the target, and follow the references of connectors.
-    fn complete(&self, connection: &mut Connection, side: &str, worker: &str, keys: &mut Keys<'_>) {
+    fn complete(&self, connection: &mut Connection, side: Side, worker: &str, keys: &mut Keys<'_>) {
         let address = [format!("{worker}bootstrap.servers")];
-        match connection.get("bootstrap.servers").filter(|_| side == "target") {
-            None if side == "target" => {
+        match connection.get("bootstrap.servers").filter(|_| side == Side::Target) {
+            None if side == Side::Target => {
                 connection.extend(keys.connection(&[format!("{worker}producer."), worker.to_owned()]))
             }
             Some(target) if keys.peek(&address).is_some_and(|own| own.value.trim() != target.value.trim()) => {
@@ -214,9 +215,9 @@ impl Connectors<'_> {
         Flow { source, target, keys_of: &|name| self.keys_of(name) }.route(keys)
     }
 
-    /// Where the client that copies records has its properties for the `source` or the `target`. The first prefix counts.
-    pub fn client_prefixes(&self, side: &str) -> Vec<String> {
-        let own: &[&str] = if side == "source" {
+    /// Where the client that copies records has its properties for one cluster. The first prefix counts.
+    pub fn client_prefixes(&self, side: Side) -> Vec<String> {
+        let own: &[&str] = if side == Side::Source {
             &["source.consumer.", "consumer.", "source.cluster."]
         } else {
             &["producer.override.", "target.cluster."]

@@ -3,6 +3,7 @@
 //! The resource becomes keys such as `mirrors[0].topicsPattern`. Its connectors get the names and the settings that Strimzi's operator
 //! gives them. A value of a Kubernetes Secret becomes a reference to `DIRECTORY/SECRET/KEY`.
 
+use common::reason::Side;
 use serde_json::Value;
 
 use super::Properties;
@@ -150,7 +151,7 @@ impl Resource<'_> {
         let connectors =
             Connectors { source: &of_records, checkpoints: Some(&of_groups), worker: None, overrides: &overrides };
         let (route, policy) = connectors.route(&mut self.keys, [&source, &target], found);
-        for (side, field, alias) in [("source", &source_field, &source), ("target", &target_field, &target)] {
+        for (side, field, alias) in [(Side::Source, &source_field, &source), (Side::Target, &target_field, &target)] {
             let mut connection = self.connection(field);
             connection.extend(
                 self.keys.connection(&[connectors.client_prefixes(side), vec![format!("{field}.config.")]].concat()),

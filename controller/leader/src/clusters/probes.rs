@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use common::blocking::call;
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
 use kafka_core::client::admin::ClusterAdmin;
@@ -87,7 +88,7 @@ impl Probes {
     /// Sends requests to both clusters of a route.
     pub async fn send_to_both<T: Send + 'static>(
         &self,
-        (source, target): (ClusterConfig, ClusterConfig),
+        BySide { source, target }: BySide<ClusterConfig>,
         max_wait: Duration,
         request: impl FnOnce(&dyn ClusterAdmin, &dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {

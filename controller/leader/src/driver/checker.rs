@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::RouteName;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -44,16 +45,15 @@ impl Checker {
         if self.probes.has_lost_cluster() {
             return;
         }
-        let Ok((source, target)) = self.clusters(route) else { return };
+        let Ok(BySide { source, target }) = self.clusters(route) else { return };
         let (has_source, has_target) = tokio::join!(self.responds(source), self.responds(target));
         let timeout = if has_source && has_target { RESPONDING_TIMEOUT } else { TIMEOUT };
         sleep_until(started_at + timeout).await;
     }
 
-    fn clusters(&self, route: &RouteName) -> Result<(ClusterConfig, ClusterConfig), RequestError> {
+    fn clusters(&self, route: &RouteName) -> Result<BySide<ClusterConfig>, RequestError> {
         let state = self.handle.state();
-        let settings = &lookup::route(&state, route)?.settings;
-        Ok((lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?))
+        lookup::clusters(&state, &lookup::route(&state, route)?.settings)
     }
 
     async fn responds(&self, cluster: ClusterConfig) -> bool {

@@ -11,6 +11,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use common::by_side::BySide;
 use common::reason::Side;
 use kafka_core::error::{Error, ErrorKind};
 
@@ -27,9 +28,9 @@ pub struct KeyTable {
     /// What the filter did with the source records that were read.
     pub(super) filtered: FilterCounts,
     /// The next offset of each `Side`.
-    pub(super) read_until: [i64; 2],
+    pub(super) read_until: BySide<i64>,
     /// The size of the batches before it.
-    pub(super) read_bytes: [usize; 2],
+    pub(super) read_bytes: BySide<usize>,
     /// Only a key that differs needs the sources of other routes.
     pub(super) may_differ: bool,
 }
@@ -94,8 +95,8 @@ impl KeyTable {
             rows_max: (bytes_max / ROW_BYTES).max(1),
             spill: None,
             filtered: FilterCounts::default(),
-            read_until: [0; 2],
-            read_bytes: [0; 2],
+            read_until: BySide::default(),
+            read_bytes: BySide::default(),
             may_differ: true,
         }
     }

@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 
+use common::by_side::BySide;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_core::batch::{Batch, Damaged};
@@ -110,17 +111,17 @@ impl<'a> KeyComparison<'a> {
             let passed = self.source.offsets.start..self.partition.copied_until;
             table.filtered.add_batch(&self.partition.transform, batch, &passed).map_err(damaged)?;
         }
-        table.read_until[side as usize] = batch.header.next_offset();
-        table.read_bytes[side as usize] += batch.size();
+        table.read_until[side] = batch.header.next_offset();
+        table.read_bytes[side] += batch.size();
         table.make_room()
     }
 
     /// Reads the rest of both logs.
     pub async fn read(&mut self, table: &mut KeyTable) -> Result<(), Error> {
         for side in self.sides() {
-            let from = table.read_until[side as usize];
+            let from = table.read_until[side];
             let offsets = self.log(side).follow(from, |batch| self.add(side, batch, table)).await?;
-            table.read_until[side as usize] = offsets.end;
+            table.read_until[side] = offsets.end;
             self.on_log_start(side, offsets.start);
         }
         if self.source_alone_until > 0 || self.target_alone_until > 0 {
@@ -172,8 +173,8 @@ impl<'a> KeyComparison<'a> {
     async fn confirm(
         &mut self,
         mut suspects: Entries,
-        read_until: [i64; 2],
-        read_bytes: [usize; 2],
+        read_until: BySide<i64>,
+        read_bytes: BySide<usize>,
         compared: &mut ComparedKeys,
     ) -> Result<(), Error> {
         let mut names = BTreeMap::new();
@@ -192,10 +193,10 @@ impl<'a> KeyComparison<'a> {
                 })?;
                 add_names(batch, &unnamed, &mut names).map_err(damaged)
             };
-            let read_offsets = read_until[side as usize] - self.log(side).offsets.start;
-            let nearby = nearby_offsets(read_offsets, read_bytes[side as usize]);
+            let read_offsets = read_until[side] - self.log(side).offsets.start;
+            let nearby = nearby_offsets(read_offsets, read_bytes[side]);
             each_batch_at(self.log(side), &offsets, nearby, &mut visit).await?;
-            let start = self.log(side).follow(read_until[side as usize], visit).await?.start;
+            let start = self.log(side).follow(read_until[side], visit).await?.start;
             self.on_log_start(side, start);
         }
         for (hash, entry) in suspects {

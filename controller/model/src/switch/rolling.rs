@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::by_side::BySide;
 use common::config::{Engine, RouteSettings};
 use common::ids::{ClusterName, TopicId, TopicName};
 use common::route_options::Schemas;
@@ -49,7 +50,7 @@ pub struct Selection {
 
 impl Selection {
     /// `topics` has each one at the source and at the target.
-    pub fn of(plan: &SwitchPlan, topics: BTreeMap<TopicName, [ClusterTopic; 2]>) -> Self {
+    pub fn of(plan: &SwitchPlan, topics: BTreeMap<TopicName, BySide<ClusterTopic>>) -> Self {
         let mut selected = BTreeSet::new();
         let mut findings = BTreeMap::<String, Condition>::new();
         for (name, sides) in topics {
@@ -62,8 +63,8 @@ impl Selection {
     }
 }
 
-fn one_way(plan: &SwitchPlan, name: &TopicName, sides: &[ClusterTopic; 2]) -> Option<Condition> {
-    let cause = if sides.iter().any(|side| side.is_compacted) {
+fn one_way(plan: &SwitchPlan, name: &TopicName, sides: &BySide<ClusterTopic>) -> Option<Condition> {
+    let cause = if sides.source.is_compacted || sides.target.is_compacted {
         "compacted, so two writers could leave the clusters with different values"
     } else if is_repartition(name) {
         "used by Kafka Streams, which purges what it has read"
@@ -78,9 +79,10 @@ fn one_way(plan: &SwitchPlan, name: &TopicName, sides: &[ClusterTopic; 2]) -> Op
     })
 }
 
-fn obstacle(sides: &[ClusterTopic; 2]) -> Option<Condition> {
+fn obstacle(sides: &BySide<ClusterTopic>) -> Option<Condition> {
     let refused = |detail: String, remedy: &str| Some(Condition::failed(Code::RollingRefused, detail, remedy));
-    for ClusterTopic { cluster, description, .. } in sides {
+    let BySide { source, target } = sides;
+    for ClusterTopic { cluster, description, .. } in [source, target] {
         if description.id == TopicId::NONE {
             let remedy = "upgrade it to Kafka 2.8 or later, or switch without --rolling";
             return refused(format!("cluster {cluster} has no topic ids"), remedy);
@@ -91,7 +93,6 @@ fn obstacle(sides: &[ClusterTopic; 2]) -> Option<Condition> {
             return refused(format!("cluster {cluster} denies {operation}"), remedy);
         }
     }
-    let [source, target] = sides;
     if source.description.partitions == target.description.partitions {
         return None;
     }

@@ -1,3 +1,4 @@
+use common::by_side::BySide;
 use common::ids::TopicId;
 use common::lag::{Basis, Lag};
 use kafka_core::client::admin::TopicDescription;
@@ -132,7 +133,8 @@ fn a_topic_that_cannot_roll_stays_one_way_unless_it_was_named() {
         ("a", &wider, false, Some("rolling-refused")),
     ] {
         let plan = SwitchPlan { topics: is_named.then(|| name.parse().unwrap()).into_iter().collect(), ..start().plan };
-        for sides in [[plain.clone(), side.clone()], [side.clone(), plain.clone()]] {
+        for (source, target) in [(plain.clone(), side.clone()), (side.clone(), plain.clone())] {
+            let sides = BySide { source, target };
             let selection = Selection::of(&plan, [(name.parse().unwrap(), sides)].into());
             assert_eq!(selection.conditions.first().map(|found| found.code.name()), expected, "{name} {side:?}");
             assert_eq!(selection.topics.is_empty(), expected.is_some());

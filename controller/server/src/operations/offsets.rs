@@ -43,10 +43,11 @@ pub async fn translate(
     let target_access = access.clone();
     // At the same time, because a lost source uses up the timeout.
     let (found, estimated) = tokio::join!(
-        server
-            .probes
-            .send_to_both((lookup.source.clone(), lookup.target.clone()), TIMEOUT, move |source, target| to_search
-                .search(&*access, source, target)),
+        server.probes.send_to_both(
+            common::by_side::BySide { source: lookup.source.clone(), target: lookup.target.clone() },
+            TIMEOUT,
+            move |source, target| to_search.search(&*access, source, target)
+        ),
         server.probes.send(lookup.target.clone(), TIMEOUT, move |target| to_estimate.estimate(&*target_access, target))
     );
     let estimated =

@@ -1,5 +1,6 @@
 //! Whether two names lead to one Kafka cluster.
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
 use kafka_core::error::Error;
@@ -19,7 +20,7 @@ pub enum Comparison {
 
 /// Probes both at once.
 pub async fn compare(probes: &Probes, source: ClusterConfig, target: ClusterConfig) -> Comparison {
-    let names = (source.name.clone(), target.name.clone());
+    let names = BySide { source: source.name.clone(), target: target.name.clone() };
     let look = |cluster: ClusterConfig| {
         let bootstrap = bootstrap(&cluster.properties);
         probes.send(cluster, TIMEOUT, move |admin| ClusterIdentity::of(admin, &bootstrap))
@@ -28,7 +29,7 @@ pub async fn compare(probes: &Probes, source: ClusterConfig, target: ClusterConf
         (Ok(source), Ok(target)) if source.is_same(&target) => Comparison::One,
         (Ok(source), Ok(target)) => Comparison::Two(source, target),
         (source, target) => {
-            let failed = [(names.0, source.err()), (names.1, target.err())];
+            let failed = [(names.source, source.err()), (names.target, target.err())];
             Comparison::NoResponse(failed.into_iter().filter_map(|(name, error)| Some((name, error?))).collect())
         }
     }

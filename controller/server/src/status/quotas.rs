@@ -1,8 +1,9 @@
 //! The routes that lag because a cluster enforces a quota, or because of their own rate limit. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::assignment::Progress;
+use common::by_side::BySide;
 use common::command;
 use common::ids::{ClusterName, RouteName};
 use common::reason::Side;
@@ -10,33 +11,45 @@ use model::condition::{Code, Condition};
 use model::table::State;
 use proto::v1::Route;
 
-/// Each route, and whether the quota is at its source.
+/// By route: whether each of its clusters enforces one.
 #[derive(Default)]
-pub struct Quotas(BTreeSet<(RouteName, bool)>);
+pub struct Quotas(BTreeMap<RouteName, BySide<bool>>);
 
 impl Quotas {
     pub fn note(&mut self, progress: &Progress) {
-        let sides = progress.throttled().filter(|_| progress.lag().records() > 0);
-        self.0.extend(sides.map(|side| (progress.partition.route.clone(), side == Side::Source)));
+        if progress.lag().records() > 0 {
+            for side in progress.throttled() {
+                self.0.entry(progress.partition.route.clone()).or_default()[side] = true;
+            }
+        }
+    }
+
+    /// By route, and the target first.
+    fn sides(&self) -> impl Iterator<Item = (&RouteName, Side)> {
+        let all = self.0.keys().flat_map(|route| [(route, Side::Target), (route, Side::Source)]);
+        all.filter(|(route, side)| self.0[*route][*side])
     }
 
     /// The clusters with these quotas.
     pub fn clusters(&self, state: &State) -> BTreeSet<ClusterName> {
-        let cluster = |(route, is_source): &(RouteName, bool)| {
+        let cluster = |(route, side): (&RouteName, Side)| {
             let settings = &state.routes().get(route)?.settings;
-            Some(if *is_source { settings.source.clone() } else { settings.target.clone() })
+            Some(match side {
+                Side::Source => settings.source.clone(),
+                Side::Target => settings.target.clone(),
+            })
         };
-        self.0.iter().filter_map(cluster).collect()
+        self.sides().filter_map(cluster).collect()
     }
 
     pub fn conditions(self, state: &State) -> Vec<Condition> {
-        let describe = |(route, is_source): (RouteName, bool)| {
-            let settings = &state.routes().get(&route)?.settings;
-            let (cluster, side, quota) = match is_source {
-                true => (&settings.source, "SOURCE", "consumer_byte_rate"),
-                false => (&settings.target, "TARGET", "producer_byte_rate"),
+        let describe = |(route, side): (&RouteName, Side)| {
+            let settings = &state.routes().get(route)?.settings;
+            let (cluster, placeholder, quota) = match side {
+                Side::Source => (&settings.source, "SOURCE", "consumer_byte_rate"),
+                Side::Target => (&settings.target, "TARGET", "producer_byte_rate"),
             };
-            let list = command!("kafka-configs --bootstrap-server {} --describe --entity-type users", side);
+            let list = command!("kafka-configs --bootstrap-server {} --describe --entity-type users", placeholder);
             let detail = format!("route {route} lags, and cluster {cluster} slows it down because of a quota");
             let remedy = format!(
                 "wait, or raise {quota} or request_percentage of its user or client id; to list the quotas of users: \
@@ -44,7 +57,7 @@ impl Quotas {
             );
             Some(Condition::failed(Code::Throttled, detail, remedy).affecting([route]))
         };
-        self.0.into_iter().filter_map(describe).collect()
+        self.sides().filter_map(describe).collect()
     }
 }
 

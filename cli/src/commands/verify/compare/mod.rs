@@ -17,6 +17,7 @@ mod shared;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
+use common::by_side::BySide;
 use common::reason::Side;
 use kafka_core::batch::{Batch, Damaged, HEADER_BYTES};
 use kafka_core::error::{Error, ErrorKind};
@@ -233,9 +234,9 @@ impl<F: Feed> Comparer<'_, F> {
 
     /// Compares whole batches. Returns whether they are the same.
     async fn step_by_batch(&mut self) -> Result<bool, Error> {
-        let batches = (self.take(Side::Source).await?, self.take(Side::Target).await?);
+        let batches = BySide { source: self.take(Side::Source).await?, target: self.take(Side::Target).await? };
         // Checksums need no check here: two sides are not damaged in the same way.
-        if let (Some(here), Some(there)) = &batches
+        if let BySide { source: Some(here), target: Some(there) } = &batches
             && here.header.base_offset >= self.starts.0
             && there.header.base_offset >= self.starts.1
             && are_same(here, there)
@@ -244,8 +245,8 @@ impl<F: Feed> Comparer<'_, F> {
             self.past.push_batch(there)?;
             return Ok(true);
         }
-        self.queue(Side::Source, batches.0)?;
-        self.queue(Side::Target, batches.1)?;
+        self.queue(Side::Source, batches.source)?;
+        self.queue(Side::Target, batches.target)?;
         Ok(false)
     }
 
@@ -297,7 +298,7 @@ impl<F: Feed> Comparer<'_, F> {
 
     /// Reads until there are `count` records of each side, if there are so many.
     async fn read_ahead(&mut self, count: usize) -> Result<(), Error> {
-        for side in [Side::Source, Side::Target] {
+        for side in Side::BOTH {
             loop {
                 let queue = if side == Side::Source { &self.source } else { &self.target };
                 if queue.items.len() >= count || queue.has_ended {
@@ -445,7 +446,7 @@ fn describe(source: &[Item], target: &[Item], repeated: &HashSet<i64>) -> Vec<Di
     let key = |item: &Item| (item.body, item.time.filter(|_| has_times));
     let keys = |items: &[Item]| items.iter().map(key).collect::<Vec<_>>();
     let steps = similar::capture_diff_slices(Algorithm::Patience, &keys(source), &keys(target));
-    let only_here = steps.iter().flat_map(|step| &source[step.old_range()][..width(step, false)]);
+    let only_here = steps.iter().flat_map(|step| &source[step.old_range()][..width(step, Side::Source)]);
     let mut gone: HashMap<_, VecDeque<i64>> = HashMap::new();
     only_here.for_each(|item| gone.entry(key(item)).or_default().push_back(item.offset));
     let known: HashSet<_> = source.iter().map(key).collect();
@@ -457,7 +458,7 @@ fn describe(source: &[Item], target: &[Item], repeated: &HashSet<i64>) -> Vec<Di
     let mut new: Vec<Vec<i64>> = Vec::new();
     for step in &steps {
         let mut new_here = Vec::new();
-        for item in &target[step.new_range()][..width(step, true)] {
+        for item in &target[step.new_range()][..width(step, Side::Target)] {
             if let Some(offset) = gone.get_mut(&key(item)).and_then(VecDeque::pop_front) {
                 moved.insert(offset);
                 differs(Kind::Moved, Some(offset), Some(item.offset));
@@ -470,7 +471,7 @@ fn describe(source: &[Item], target: &[Item], repeated: &HashSet<i64>) -> Vec<Di
         new.push(new_here);
     }
     for (step, new) in steps.iter().zip(new) {
-        let old = source[step.old_range()][..width(step, false)].iter().map(|item| item.offset);
+        let old = source[step.old_range()][..width(step, Side::Source)].iter().map(|item| item.offset);
         let (mut old, mut new) = (old.filter(|offset| !moved.contains(offset)), new.into_iter());
         loop {
             match (old.next(), new.next()) {
@@ -485,10 +486,10 @@ fn describe(source: &[Item], target: &[Item], repeated: &HashSet<i64>) -> Vec<Di
 }
 
 /// How many records of one side a step concerns that the other side does not have there.
-fn width(step: &DiffOp, is_target: bool) -> usize {
+fn width(step: &DiffOp, side: Side) -> usize {
     match step {
         DiffOp::Equal { .. } => 0,
-        _ if is_target => step.new_range().len(),
+        _ if side == Side::Target => step.new_range().len(),
         _ => step.old_range().len(),
     }
 }

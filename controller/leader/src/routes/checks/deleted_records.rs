@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::clock::now_ms;
 use common::command;
 use common::config::ClusterConfig;
@@ -105,7 +106,7 @@ pub(super) async fn check(
         if !row.is_active() {
             return Ok(Vec::new());
         }
-        (lookup::cluster(&state, &row.settings.source)?, lookup::cluster(&state, &row.settings.target)?)
+        lookup::clusters(&state, &row.settings)?
     };
     let name = route.clone();
     let topics = moving.clone();
@@ -152,20 +153,20 @@ async fn find(
     checker: &Checker,
     partitions: Vec<CopiedPartition>,
     purged: &Purged,
-    clusters: (ClusterConfig, ClusterConfig),
+    clusters: BySide<ClusterConfig>,
     depth: Depth,
 ) -> Result<Findings, Error> {
     if partitions.is_empty() {
         return Ok(Findings::default());
     }
     let request = move |target: &dyn ClusterAdmin| candidates(target, &partitions);
-    let (mut candidates, mut findings) = checker.probes.send(clusters.1.clone(), TIMEOUT, request).await?;
+    let (mut candidates, mut findings) = checker.probes.send(clusters.target.clone(), TIMEOUT, request).await?;
     // The route's own purges are no loss.
     candidates.retain(|it| purged.get(&it.partition.source).is_none_or(|(_, end)| it.offsets.start > *end));
     let mut source_response = Ok(());
     if candidates.iter().any(|it| it.retention.ms < i64::MAX) {
-        source_response = drop_deleted_at_source(checker, &clusters.0, &mut candidates).await;
-        mark_expired_starts(checker, &clusters.1, &mut candidates).await?;
+        source_response = drop_deleted_at_source(checker, &clusters.source, &mut candidates).await;
+        mark_expired_starts(checker, &clusters.target, &mut candidates).await?;
     }
     if depth == Depth::Suspicious {
         candidates.retain(|candidate| !candidate.points_to_retention());
@@ -196,7 +197,7 @@ async fn find(
         // Like the timeout of the probe, it counts from the last response.
         let elapsed = source.time_since_response().unwrap_or_else(|| started_at.elapsed());
         let deadline = Instant::now() + STEP_MAX.saturating_sub(elapsed);
-        let clusters = ReadClusters::Both(&configs.0, &configs.1, IsolationLevel::ReadCommitted);
+        let clusters = ReadClusters::Both(&configs.source, &configs.target, IsolationLevel::ReadCommitted);
         let reader = access.reader("deleted-records", clusters)?;
         let source_offsets = Lookup::new(&reader, |keys: &[(TopicPartition, i64)]| {
             offsets(source, keys.iter().map(|(partition, time_ms)| (partition, OffsetQuery::Time(*time_ms))))

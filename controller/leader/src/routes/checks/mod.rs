@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::ids::{ClusterName, RouteName, TopicName};
 use kafka_core::error::Error;
 use model::condition::{Code, Condition, ConditionState, remember};
@@ -218,13 +219,13 @@ struct Responses {
     probes: Probes,
     partition_counts: BTreeMap<ClusterName, PartitionCounts>,
     /// By source and target, and by whether the groups of the source were listed.
-    access: BTreeMap<(ClusterName, ClusterName, bool), (Access, Access)>,
+    access: BTreeMap<(ClusterName, ClusterName, bool), BySide<Access>>,
 }
 
 impl Responses {
     /// Those of the target.
     async fn partition_counts(&mut self, copied: &CopiedTopics) -> &PartitionCounts {
-        let (_, target) = &copied.clusters;
+        let target = &copied.clusters.target;
         match self.partition_counts.entry(target.name.clone()) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
@@ -233,7 +234,7 @@ impl Responses {
         }
     }
 
-    async fn access(&mut self, CopiedTopics { settings, clusters, .. }: &CopiedTopics) -> &(Access, Access) {
+    async fn access(&mut self, CopiedTopics { settings, clusters, .. }: &CopiedTopics) -> &BySide<Access> {
         match self.access.entry((settings.source.clone(), settings.target.clone(), settings.groups.is_some())) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Access::of_both(&self.probes, settings, clusters.clone()).await),

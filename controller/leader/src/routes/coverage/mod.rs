@@ -6,6 +6,7 @@ mod task;
 use std::slice;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::RouteName;
 use model::condition::{Code, Condition, ConditionState};
@@ -120,15 +121,11 @@ fn selection(state: &State, sync: Option<&SyncResult>, route: &RouteName, settin
     Selection::of(state, route, settings).with_synced_groups(synced.map(|group| group.name.clone()))
 }
 
-fn clusters(state: &State, settings: &RouteSettings) -> Result<(ClusterConfig, ClusterConfig), RequestError> {
-    Ok((lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?))
-}
-
 /// What the leader knows without a request.
 struct View {
     own: Selection,
     neighbours: Neighbours,
-    clusters: (ClusterConfig, ClusterConfig),
+    clusters: BySide<ClusterConfig>,
     stored_lists: Vec<Condition>,
 }
 
@@ -142,7 +139,7 @@ impl View {
             Ok(Self {
                 neighbours: Neighbours::of(&state, &own),
                 own,
-                clusters: clusters(&state, &settings)?,
+                clusters: lookup::clusters(&state, &settings)?,
                 stored_lists: stored_lists(&syncs, &route, &settings),
             })
         });

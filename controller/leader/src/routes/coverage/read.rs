@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::TopicName;
 use kafka_core::client::admin::{ClusterAdmin, GroupType, KEYS_MAX};
@@ -26,7 +27,7 @@ pub enum Groups {
 /// One listing for routes with the same source and target.
 pub async fn listing(
     probes: &Probes,
-    (source, target): (ClusterConfig, ClusterConfig),
+    BySide { source, target }: BySide<ClusterConfig>,
     routes: &[Selection],
     depth: Groups,
     max_wait: Duration,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, RouteName};
 use model::condition::{Code, Condition, remember};
@@ -15,7 +16,8 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 use super::read::{self, Groups};
-use super::{clusters, selection, standing};
+use super::{selection, standing};
+use crate::base::lookup;
 use crate::clusters::Pools;
 use crate::clusters::probes::{Probes, TIMEOUT};
 use crate::driver::latest::{Latest, Round};
@@ -78,7 +80,7 @@ impl RouteTask for PatternsTask {
             return Ok((RoundOutcome::Incomplete, self.next_tick()));
         }
         self.last_lookup = Some((patterns, Instant::now()));
-        let Ok(clusters) = clusters(&self.checker.handle.state(), &own.settings) else {
+        let Ok(clusters) = lookup::clusters(&self.checker.handle.state(), &own.settings) else {
             return Ok((RoundOutcome::Incomplete, self.next_tick()));
         };
         let listing = self.lookups.listing(&self.checker.probes, clusters, own.clone()).await;
@@ -133,7 +135,7 @@ struct Lookup {
 
 impl OpenLookups {
     /// Routes with the same clusters share one listing.
-    async fn listing(&self, probes: &Probes, clusters: (ClusterConfig, ClusterConfig), own: Selection) -> Arc<Listing> {
+    async fn listing(&self, probes: &Probes, clusters: BySide<ClusterConfig>, own: Selection) -> Arc<Listing> {
         let key = (own.settings.source.clone(), own.settings.target.clone());
         let lookup = {
             let mut open = self.0.lock();

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteConfig};
 use common::ids::{TopicName, TopicPartition};
 use common::reason::Side;
@@ -43,8 +44,8 @@ impl Sampler {
         has_filter.then(|| Self { route: route.clone(), access })
     }
 
-    pub(super) fn clusters(&self) -> (ClusterConfig, ClusterConfig) {
-        (self.route.source.clone(), self.route.target.clone())
+    pub(super) fn clusters(&self) -> BySide<ClusterConfig> {
+        BySide { source: self.route.source.clone(), target: self.route.target.clone() }
     }
 
     /// Samples the newest records within these ranges of one cluster. Each of their topics gets a result.

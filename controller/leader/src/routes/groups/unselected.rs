@@ -22,7 +22,7 @@ use crate::routes::topics::copied::CopiedTopics;
 
 pub async fn check(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
     let name = route.clone();
-    let CopiedTopics { settings, clusters: (source, target), mut topics, .. } =
+    let CopiedTopics { settings, clusters: common::by_side::BySide { source, target }, mut topics, .. } =
         checker.look(move |handle| CopiedTopics::of(&handle.state(), &name)).await?;
     if settings.way_back_of.is_none() {
         return Ok(Vec::new());

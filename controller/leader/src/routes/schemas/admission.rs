@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicName};
@@ -50,8 +51,7 @@ pub async fn admit(checker: &Checker, command: &Command, received_at: Instant) -
         return Ok(Vec::new());
     }
     let handle = &checker.handle;
-    let source = lookup::cluster(&handle.state(), &settings.source)?;
-    let target = lookup::cluster(&handle.state(), &settings.target)?;
+    let BySide { source, target } = lookup::clusters(&handle.state(), settings)?;
     let setup = Setup { source: source.clone(), target, options: settings.options.clone() };
     check_setup(&setup)?;
     // An older CLI adds the reverse route during a switch.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::TopicPartition;
 use common::offset_syncs::is_computed;
@@ -64,8 +65,7 @@ pub(super) struct Job {
 
 pub(super) struct Reads<'a> {
     pub access: &'a dyn ClusterAccess,
-    /// The source and the target.
-    pub clusters: &'a [Cluster; 2],
+    pub clusters: BySide<&'a Cluster>,
     /// A mirror does not know the other mirrors into its target.
     pub is_mirror: bool,
     pub cancellation: Cancellation,
@@ -77,7 +77,7 @@ type Started<'a> = Result<(KeyComparison<'a>, KeyTable), Error>;
 impl Reads<'_> {
     /// Returns one result for each job. All are at this stage.
     pub fn run(&self, stage: Stage, jobs: &[Job]) -> Result<Vec<Result<Progress, Error>>, Error> {
-        let [source, target] = self.clusters;
+        let BySide { source, target } = self.clusters;
         let reader = source.reader(TASK, target, IsolationLevel::ReadCommitted)?;
         let mut limits = Limits::of(stage);
         if matches!(stage, Stage::Scan | Stage::LongScan) {
@@ -198,7 +198,7 @@ impl Reads<'_> {
             Side::Source => job.partition.source.clone(),
             Side::Target => job.partition.target.clone(),
         });
-        readable_offsets(self.clusters[side as usize].admin(), &Vec::from_iter(partitions))
+        readable_offsets(self.clusters[side].admin(), &Vec::from_iter(partitions))
     }
 
     fn budget(&self, limits: &Limits, fetched_bytes: u64) -> Budget {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName, RoutePartition, TopicName};
 use kafka_core::client::reader::Cancellation;
@@ -180,9 +181,9 @@ impl TombstonesTask {
             let cancellation = Cancellation::default();
             let _cancel_with_task = cancellation.on_drop();
             let access = pools.access();
-            let read = move |clusters: &[Cluster; 2]| {
+            let read = move |[source, target]: &[Cluster; 2]| {
                 let is_mirror = route.context.config.is_mirror;
-                let reads = Reads { access: &*access, clusters, is_mirror, cancellation };
+                let reads = Reads { access: &*access, clusters: BySide { source, target }, is_mirror, cancellation };
                 let (known, jobs) = route.jobs(&due);
                 reads.run(stage, &jobs).map(|results| BTreeMap::from_iter(known.into_iter().zip(results)))
             };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicId, TopicName};
 use model::condition::{Code, Condition};
@@ -13,7 +14,7 @@ use crate::routes::topics::view::originals;
 
 pub struct CopiedTopics {
     pub settings: RouteSettings,
-    pub clusters: (ClusterConfig, ClusterConfig),
+    pub clusters: BySide<ClusterConfig>,
     /// The topics with their target names.
     pub topics: BTreeMap<TopicName, TopicName>,
     pub source_ids: BTreeMap<TopicName, TopicId>,
@@ -23,7 +24,7 @@ pub struct CopiedTopics {
 impl CopiedTopics {
     pub fn of(state: &State, route: &RouteName) -> Result<Self, RequestError> {
         let settings = lookup::route(state, route)?.settings.clone();
-        let clusters = (lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?);
+        let clusters = lookup::clusters(state, &settings)?;
         let originals = originals(state, &settings);
         let mut topics = BTreeMap::new();
         let mut source_ids = BTreeMap::new();

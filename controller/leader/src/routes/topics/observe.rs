@@ -1,11 +1,12 @@
 //! The first step of an inspection: reads the topics of a route on both clusters, and the offsets in its group. Changes nothing. Blocks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use common::by_side::BySide;
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
-use common::reason::Reason;
+use common::reason::{Reason, Side};
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::client::offsets::{GroupOffset, GroupStore};
 use kafka_core::error::{Error, ErrorKind};
@@ -74,8 +75,8 @@ pub(crate) struct FirstInspection {
 #[derive(Default)]
 pub(crate) struct Observer {
     pub first: Option<FirstInspection>,
-    /// The sides that are known to be unable to describe topics.
-    without_ids: BTreeSet<&'static str>,
+    /// Whether each cluster is known to be unable to describe topics.
+    without_ids: BySide<bool>,
 }
 
 impl Observer {
@@ -92,8 +93,9 @@ impl Observer {
         let starting = BTreeMap::from_iter(selected.topics.iter().filter(|(topic, _)| needs_permissions(view, topic)));
         add_permissions(source, starting.keys().copied(), &mut at_source.0)?;
         add_permissions(target, starting.values().copied(), &mut at_target.0)?;
-        for (side, lacks_ids) in [("source", at_source.1), ("target", at_target.1)] {
-            if lacks_ids && self.without_ids.insert(side) {
+        for (side, lacks_ids) in [(Side::Source, at_source.1), (Side::Target, at_target.1)] {
+            if lacks_ids && !self.without_ids[side] {
+                self.without_ids[side] = true;
                 let text = format!(
                     "the {side} cluster does not support describing topics, so recreated topics are not detected"
                 );

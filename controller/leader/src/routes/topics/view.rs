@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, NameFilter, RouteSettings};
 use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::StartPosition;
@@ -169,6 +170,10 @@ impl RouteView {
             fleet: state.fleet().clone(),
             settings: route.settings.clone(),
         })
+    }
+
+    pub fn clusters(&self) -> BySide<ClusterConfig> {
+        BySide { source: self.source.clone(), target: self.target.clone() }
     }
 
     /// The facts about a topic, if it was ever ready to be copied.

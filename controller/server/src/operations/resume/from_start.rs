@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::assignment::Phase;
+use common::by_side::BySide;
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicId, TopicName, TopicPartition};
 use common::reason::Reason;
@@ -41,7 +42,7 @@ pub(super) async fn rewind(
     }
     let written = wait_for_workers(&handle, route, &selection).await;
     let originals = originals(&handle.state(), &selection.settings);
-    let clusters = (selection.source.clone(), selection.target.clone());
+    let clusters = BySide { source: selection.source.clone(), target: selection.target.clone() };
     let access = server.probes.access();
     let cancellation = Cancellation::default();
     let _cancel_on_drop = cancellation.on_drop();

@@ -9,6 +9,7 @@ mod out_of_range;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::plural::{counted, listed};
@@ -193,8 +194,7 @@ impl Selector {
         {
             return Err(Rejection::UnknownTopic { route: route.clone(), topic: topic.clone() }.into());
         }
-        let source = lookup::cluster(&state, &settings.source)?;
-        let target = lookup::cluster(&state, &settings.target)?;
+        let BySide { source, target } = lookup::clusters(&state, &settings)?;
         Ok(Selection { settings, source, target, topics, held: all_held })
     }
 }

@@ -100,7 +100,7 @@ pub async fn check_new(
     let is_exact = engines::is_exact(request.delivery);
     let can_hold_ids = schemas::can_hold_ambiguous_ids(&server.leading().await?.handle);
     let leading = server.leading().await?;
-    let (mut settings, source, target, is_served) = {
+    let (mut settings, clusters, is_served) = {
         let state = leading.handle.state();
         // Storing it would prevent a downgrade to an earlier release, which is the operator's decision.
         let mut has_target_defaults = state.supports(Feature::TargetDefaults);
@@ -118,17 +118,17 @@ pub async fn check_new(
             settings.holds_ambiguous_ids = can_hold_ids;
         }
         record_options::check_paths(&state, route, &settings)?;
-        let clusters = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
+        let clusters = lookup::clusters(&state, &settings)?;
         // No note for the default pool: its workers often start after the first route is added.
         let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
-        (settings, clusters.0, clusters.1, is_served)
+        (settings, clusters, is_served)
     };
     group::check_in_fleet(server, &settings).await?;
     let exact = is_exact.then(|| TargetTopics::new(&settings, BTreeSet::new())).transpose()?;
     // At the same time, because each waits for a cluster that does not respond.
     let (compared, engine) = tokio::join!(
-        compare(server, route, &settings, source.clone(), target.clone()),
-        engines::find(server, wanted, &settings, (&source, &target), exact)
+        compare(server, route, &settings, clusters.clone()),
+        engines::find(server, wanted, &settings, &clusters, exact)
     );
     let (mut notes, topics) = compared?;
     let has_responses = notes.is_empty();

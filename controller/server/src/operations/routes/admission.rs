@@ -23,7 +23,7 @@ pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Ve
         return Vec::new();
     };
     let settings = preview.view.settings.clone();
-    let clusters = (preview.view.source.clone(), preview.view.target.clone());
+    let clusters = preview.view.clusters();
     let planning =
         checker.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target));
     let (planned, access) = tokio::join!(

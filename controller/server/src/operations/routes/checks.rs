@@ -1,6 +1,7 @@
 //! The checks that a new route and an update share.
 
 use common::assignment::Abilities;
+use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{PoolName, RouteName, TopicName};
 use leader::Checker;
@@ -66,11 +67,10 @@ pub(super) async fn compare(
     server: &Server,
     route: &RouteName,
     settings: &RouteSettings,
-    source: ClusterConfig,
-    target: ClusterConfig,
+    clusters: BySide<ClusterConfig>,
 ) -> Result<(Vec<String>, Topics), RequestError> {
-    let names = (source.name.clone(), target.name.clone());
-    match same_cluster::compare(&server.probes, source, target).await {
+    let names = clusters.as_ref().map(|cluster| cluster.name.clone());
+    match same_cluster::compare(&server.probes, clusters.source, clusters.target).await {
         Comparison::Two(source, target) => {
             let matcher = parse::matcher(&settings.filter)?;
             let at_target = |topic: &TopicName| {
@@ -85,7 +85,7 @@ pub(super) async fn compare(
         Comparison::One => Err(RequestError::Conflict(format!(
             "route {route}: clusters {} and {} are one Kafka cluster under two names; a route between them would copy \
              its own copies",
-            names.0, names.1
+            names.source, names.target
         ))),
         Comparison::NoResponse(failures) => {
             let note = |(cluster, error)| {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use common::assignment::Abilities;
+use common::by_side::BySide;
 use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
@@ -77,7 +78,7 @@ pub async fn find(
     server: &Server,
     wanted: Wanted,
     settings: &RouteSettings,
-    (source, target): (&ClusterConfig, &ClusterConfig),
+    BySide { source, target }: &BySide<ClusterConfig>,
     exact: Option<TargetTopics>,
 ) -> Result<(Engine, Vec<String>), RequestError> {
     if wanted == Wanted::Only(Engine::Records) {
@@ -119,13 +120,13 @@ pub fn check_cluster(cluster: &ClusterConfig, routes: &[String], in_batches: &[S
 /// Sets why a route has its engine, and the delivery that holds, by the current state of its clusters and of the fleet.
 pub async fn explain(server: &Server, route: &mut v1::Route) -> Result<(), RequestError> {
     let name: RouteName = parse::name(&route.name)?;
-    let (source, target, written) = {
+    let (BySide { source, target }, written) = {
         let leading = server.leading().await?;
         let state = leading.handle.state();
         let settings = &lookup::route(&state, &name)?.settings;
         let written =
             TargetTopics::new(settings, state.topics_of(&name).map(|(_, topic)| topic.target.clone()).collect())?;
-        (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?, written)
+        (lookup::clusters(&state, settings)?, written)
     };
     if route.engine() != v1::Engine::Batches {
         let Obstacles { mut known, unknown } = obstacles(server, &source, &target, BRIEFLY).await?;

@@ -47,7 +47,7 @@ pub async fn plan(server: &Server, request: v1::PlanRouteRequest) -> Result<v1::
     let mut stalls = server.look(move |leading| stalled_partitions(leading, &name)).await?;
     let name = route.clone();
     let preview = server.look(move |leading| preview(&leading.handle.state(), &name, command)).await??;
-    let clusters = (preview.view.source.clone(), preview.view.target.clone());
+    let clusters = preview.view.clusters();
     let settings = preview.view.settings.clone();
     let view = preview.view.clone();
     let registries = schemas::setup_of(&view)?;
@@ -116,7 +116,7 @@ fn stalled_partitions(leading: &Leadership, route: &RouteName) -> Vec<Stall> {
 
 /// The row about old records. A cluster that refuses the requests for it gets none; other rows name that.
 async fn speed_advice(server: &Server, view: RouteView, topics: Vec<TopicName>) -> Option<Condition> {
-    let clusters = (view.source.clone(), view.target.clone());
+    let clusters = view.clusters();
     let advice = server.probes.send_to_both(clusters, TIMEOUT, move |source, target| {
         old_records::advice(&view, (source, target), &topics, now_ms())
     });

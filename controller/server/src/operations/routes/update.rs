@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use common::config::{Engine, RouteSettings};
+use common::by_side::BySide;
+use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::plural::counted_with;
 use common::route_options::Schemas;
@@ -55,44 +56,21 @@ pub async fn check_update(
     request: v1::UpdateRouteRequest,
 ) -> Result<(Command, Vec<String>), RequestError> {
     let route: RouteName = parse::name(&request.name)?;
-    let has_start = request.start.is_some();
     // Both engines deliver at least once, so that alone changes no engine.
     let is_exact = request.delivery.is_some_and(engines::is_exact);
     let wanted = (request.engine.is_some() || is_exact)
         .then(|| engines::wanted(request.engine.unwrap_or_default(), request.delivery.unwrap_or_default()))
         .transpose()?;
-    let (from, mut to, unmatched, unseen, targets, clusters, mut notes) = {
+    let RouteUpdate { from, mut to, clusters, unmatched, unseen, targets, mut notes } = {
         let leading = server.leading().await?;
-        let state = leading.handle.state();
-        let known = lookup::route(&state, &route)?;
-        recover::check_not_recovery(&state, &route)?;
-        let from = known.settings.clone();
-        let to = settings::updated(&route, &from, request)?;
-        rolling_limits::check_update(&state, &route, &from, &to)?;
-        record_options::check_paths(&state, &route, &to)?;
-        let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
-        let mut notes = settings::dropped_pattern_notes(&from, &to);
-        notes.extend(record_options::update_notes(&from.options, &to.options));
-        if has_start && known.surveyed {
-            notes.push(
-                "--start has no effect now: it applies to partitions that existed when the route was added".into(),
-            );
-        }
-        if from.pool != to.pool && !state.served_pools().contains(&to.pool) {
-            notes.push(unserved(&to.pool));
-        }
-        let unmatched = unmatched(&state, &route, &from, &to)?;
-        let targets = state.topics_of(&route).map(|(_, topic)| topic.target.clone()).collect();
-        let is_unseen = |topic: &Topic| topic.facts.is_none() && !topic.by_name && !topic.leaving;
-        let unseen = state.topics_of(&route).filter(|(_, topic)| is_unseen(topic));
-        let unseen: BTreeSet<TopicName> = unseen.map(|(name, _)| name.clone()).collect();
-        (from, to, unmatched, unseen, targets, clusters, notes)
+        RouteUpdate::read(&leading.handle.state(), &route, request)?
     };
     if let Some(wanted) = wanted {
         let exact = is_exact.then(|| TargetTopics::new(&to, targets)).transpose()?;
-        let (engine, more) = engines::find(server, wanted, &to, (&clusters.0, &clusters.1), exact).await?;
+        let (engine, more) = engines::find(server, wanted, &to, &clusters, exact).await?;
         to.engine = engine;
-        to.recompresses |= engine == Engine::Batches && kafka_core::properties::codec(&clusters.1.properties).is_some();
+        to.recompresses |=
+            engine == Engine::Batches && kafka_core::properties::codec(&clusters.target.properties).is_some();
         notes.extend(more);
     }
     if to.assumes_schemas() && from.options.schemas != Schemas::Translate {
@@ -100,7 +78,7 @@ pub async fn check_update(
     }
     check_workers(server, &route, &to).await?;
     if (&from.filter, &from.rename, from.has_provenance()) != (&to.filter, &to.rename, to.has_provenance()) {
-        let (more, mut topics) = compare(server, &route, &to, clusters.0, clusters.1).await?;
+        let (more, mut topics) = compare(server, &route, &to, clusters).await?;
         notes.extend(more);
         // Topics that are copied already were checked when they were added.
         let known = parse::matcher(&from.filter)?;
@@ -135,6 +113,49 @@ pub async fn check_update(
     }
     let unmatched = unmatched.into_iter().chain(renamed).collect();
     Ok((Command::UpdateRoute { route, from, to, unmatched }, notes))
+}
+
+/// What follows from an update and the table, without a request to a cluster.
+struct RouteUpdate {
+    from: RouteSettings,
+    to: RouteSettings,
+    clusters: BySide<ClusterConfig>,
+    /// The source topics that no pattern matches any more.
+    unmatched: BTreeSet<TopicName>,
+    /// The source topics that a pattern has matched, and that were never ready to be copied.
+    unseen: BTreeSet<TopicName>,
+    /// The target topics of the route.
+    targets: BTreeSet<TopicName>,
+    notes: Vec<String>,
+}
+
+impl RouteUpdate {
+    fn read(state: &State, route: &RouteName, request: v1::UpdateRouteRequest) -> Result<Self, RequestError> {
+        let has_start = request.start.is_some();
+        let known = lookup::route(state, route)?;
+        recover::check_not_recovery(state, route)?;
+        let from = known.settings.clone();
+        let to = settings::updated(route, &from, request)?;
+        rolling_limits::check_update(state, route, &from, &to)?;
+        record_options::check_paths(state, route, &to)?;
+        let clusters = lookup::clusters(state, &from)?;
+        let mut notes = settings::dropped_pattern_notes(&from, &to);
+        notes.extend(record_options::update_notes(&from.options, &to.options));
+        if has_start && known.surveyed {
+            notes.push(
+                "--start has no effect now: it applies to partitions that existed when the route was added".into(),
+            );
+        }
+        if from.pool != to.pool && !state.served_pools().contains(&to.pool) {
+            notes.push(unserved(&to.pool));
+        }
+        let unmatched = unmatched(state, route, &from, &to)?;
+        let targets = state.topics_of(route).map(|(_, topic)| topic.target.clone()).collect();
+        let is_unseen = |topic: &Topic| topic.facts.is_none() && !topic.by_name && !topic.leaving;
+        let unseen = state.topics_of(route).filter(|(_, topic)| is_unseen(topic));
+        let unseen = unseen.map(|(name, _)| name.clone()).collect();
+        Ok(Self { from, to, clusters, unmatched, unseen, targets, notes })
+    }
 }
 
 /// The topics that a route copies because of its previous patterns, and that no new pattern matches.

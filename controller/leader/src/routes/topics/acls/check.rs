@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::TopicName;
 use common::plural::counted;
@@ -30,9 +31,11 @@ impl Access {
     pub async fn of_both(
         probes: &Probes,
         settings: &RouteSettings,
-        (source, target): (ClusterConfig, ClusterConfig),
-    ) -> (Self, Self) {
-        tokio::join!(Self::of(probes, source, settings.groups.is_some()), Self::of(probes, target, false))
+        BySide { source, target }: BySide<ClusterConfig>,
+    ) -> BySide<Self> {
+        let (source, target) =
+            tokio::join!(Self::of(probes, source, settings.groups.is_some()), Self::of(probes, target, false));
+        BySide { source, target }
     }
 
     async fn of(probes: &Probes, cluster: ClusterConfig, with_groups: bool) -> Self {
@@ -66,7 +69,7 @@ impl Access {
 pub fn compare(
     settings: &RouteSettings,
     topics: &BTreeMap<TopicName, TopicName>,
-    (source, target): &(Access, Access),
+    BySide { source, target }: &BySide<Access>,
 ) -> Vec<Condition> {
     let none = BTreeSet::new();
     let acls = source.acls.as_ref().ok().and_then(Option::as_ref).unwrap_or(&none);

@@ -17,7 +17,7 @@ const NOTES_TIMEOUT: Duration = Duration::from_secs(3);
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(8);
 
 pub async fn forecast(checker: &Checker, view: RouteView, config: RouteConfig, timeout: Duration) -> Forecast {
-    let clusters = (view.source.clone(), view.target.clone());
+    let clusters = view.clusters();
     let access = checker.probes.access();
     let response = checker.probes.send_to_both(clusters, timeout + TIMEOUT, move |source, target| {
         Forecast::of(&view, &config, &*access, [source, target], timeout)

@@ -151,7 +151,7 @@ async fn survey(
     let cancellation = Cancellation::default();
     let _cancel = cancellation.on_drop();
     let access = checker.probes.access();
-    let clusters = (view.source.clone(), view.target.clone());
+    let clusters = view.clusters();
     let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
         let clusters = ReadClusters::Both(&view.source, &view.target, IsolationLevel::ReadUncommitted);
         let reader = access.reader("markers", clusters)?;

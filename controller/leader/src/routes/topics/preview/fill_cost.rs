@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::by_side::BySide;
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
@@ -90,14 +91,14 @@ pub(crate) fn rows(
         let allowed = if stored.contains_key(place) || is_compared { source_end } else { next };
         sum.ahead = sum.ahead.or(end.filter(|end| *end > allowed).map(|end| (place.partition, end.0, next.0)));
     }
-    let configs = (
-        settings(|names| source.topic_configs(names), topics.keys()),
-        settings(|names| target.topic_configs(names), topics.values()),
-    );
+    let configs = BySide {
+        source: settings(|names| source.topic_configs(names), topics.keys()),
+        target: settings(|names| target.topic_configs(names), topics.values()),
+    };
     let rows = sums.into_iter().map(|(topic, sums)| {
-        let here = configs.0[topic].as_ref().ok();
+        let here = configs.source[topic].as_ref().ok();
         let policy =
-            configs.1[&topics[topic]].as_ref().ok().or(here).and_then(|configs| configs.value("cleanup.policy"));
+            configs.target[&topics[topic]].as_ref().ok().or(here).and_then(|configs| configs.value("cleanup.policy"));
         (
             topic.clone(),
             sums.rows(

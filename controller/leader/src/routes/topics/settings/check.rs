@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::by_side::BySide;
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
@@ -47,13 +48,12 @@ pub async fn check(
     let read = move |handle: &LeaderHandle| {
         let state = &*handle.state();
         let row = lookup::route(state, &route)?;
-        let source = lookup::cluster(state, &row.settings.source)?;
-        let target = lookup::cluster(state, &row.settings.target)?;
+        let clusters = lookup::clusters(state, &row.settings)?;
         let topics = topics(state, &route, row, &moving);
         let gaps = GapCheck::new(handle, state, &route, topics.iter().map(|one| one.topic.clone()).collect());
-        Ok::<_, RequestError>((source, target, topics, gaps))
+        Ok::<_, RequestError>((clusters, topics, gaps))
     };
-    let (source, target, topics, gaps) = checker.look(read).await?;
+    let (BySide { source, target }, topics, gaps) = checker.look(read).await?;
     if topics.is_empty() {
         return Ok(Vec::new());
     }

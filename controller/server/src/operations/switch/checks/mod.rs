@@ -123,8 +123,8 @@ async fn check_clusters(checker: &Checker, route: &RouteName) -> Result<Vec<Cond
     let CopiedTopics { settings, clusters, topics, source_ids, target_ids } =
         checker.look(move |handle| CopiedTopics::of(&handle.state(), &name)).await?;
     let (source, target, access) = tokio::join!(
-        identity(checker, route, Code::SourceReplaced, clusters.0.clone(), source_ids),
-        identity(checker, route, Code::TargetReplaced, clusters.1.clone(), target_ids),
+        identity(checker, route, Code::SourceReplaced, clusters.source.clone(), source_ids),
+        identity(checker, route, Code::TargetReplaced, clusters.target.clone(), target_ids),
         Access::of_both(&checker.probes, &settings, clusters)
     );
     let of_access = compare(&settings, &topics, &access);

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, SCRATCH_TOPIC, TopicName, TopicPartition};
 use kafka_core::check::findings::{Findings, Outcome, Probe};
@@ -34,7 +35,7 @@ pub enum ScratchTopic {
 
 pub async fn check(server: &Server, route: &RouteName, scratch: ScratchTopic) -> Result<Vec<Condition>, RequestError> {
     let route = route.clone();
-    let [source, target] = server.look(move |leading| Query::of_both(&leading.handle, &route)).await??;
+    let BySide { source, target } = server.look(move |leading| Query::of_both(&leading.handle, &route)).await??;
     let (source, target) = tokio::join!(source.run(server, scratch), target.run(server, scratch));
     Ok([source, target].concat())
 }
@@ -47,7 +48,7 @@ struct Query {
 }
 
 impl Query {
-    fn of_both(handle: &LeaderHandle, route: &RouteName) -> Result<[Self; 2], RequestError> {
+    fn of_both(handle: &LeaderHandle, route: &RouteName) -> Result<BySide<Self>, RequestError> {
         let state = handle.state();
         let settings = &lookup::route(&state, route)?.settings;
         let limited = handle.routes_with_hidden_sequences(&state);
@@ -58,10 +59,8 @@ impl Query {
         let rows = state.partitions_with_topics_of(route);
         let (sources, targets): (Vec<_>, Vec<_>) =
             rows.map(|(id, _, topic)| (id.source(), TopicPartition::new(topic.target.clone(), id.partition))).unzip();
-        Ok([
-            query(lookup::cluster(&state, &settings.source)?, sources),
-            query(lookup::cluster(&state, &settings.target)?, targets),
-        ])
+        let clusters = lookup::clusters(&state, settings)?;
+        Ok(BySide { source: query(clusters.source, sources), target: query(clusters.target, targets) })
     }
 
     async fn run(self, server: &Server, scratch: ScratchTopic) -> Vec<Condition> {

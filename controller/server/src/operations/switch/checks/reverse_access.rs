@@ -1,5 +1,6 @@
 //! Whether the reverse route of a planned switch may copy. The owner of a source often grants only `Read`.
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
 use kafka_core::client::admin::TopicDescription;
@@ -18,7 +19,7 @@ pub async fn check(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Res
         return Ok(Vec::new());
     }
     let name = route.clone();
-    let CopiedTopics { clusters: (source, target), mut topics, .. } =
+    let CopiedTopics { clusters: BySide { source, target }, mut topics, .. } =
         server.look(move |leading| CopiedTopics::of(&leading.handle.state(), &name)).await??;
     topics.retain(|topic, _| plan.covers(topic));
     let (of_source, of_target) = tokio::join!(

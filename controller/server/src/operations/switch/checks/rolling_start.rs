@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::by_side::BySide;
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{PoolName, RouteName, TopicName};
@@ -35,7 +36,7 @@ pub async fn select(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Re
     );
     let mut selection = match described {
         Ok((sources, targets)) => {
-            let sides = sources.into_iter().zip(targets).map(|(source, target)| [source, target]);
+            let sides = sources.into_iter().zip(targets).map(|(source, target)| BySide { source, target });
             Selection::of(plan, topics.into_keys().zip(sides).collect())
         }
         Err(condition) => Selection { conditions: vec![*condition], ..Selection::default() },
@@ -108,13 +109,8 @@ impl View {
             let uncopied = Condition::unknown(Code::RollingRefused, "copying has not begun");
             conditions.push(uncopied.with_remedy("see `replisome topic list`").about(absent));
         }
-        Ok(Self {
-            source: lookup::cluster(&state, &route.settings.source)?,
-            target: lookup::cluster(&state, &route.settings.target)?,
-            topics,
-            conditions,
-            needs_topic: route.rolling.is_none() || !plan.is_whole(),
-        })
+        let BySide { source, target } = lookup::clusters(&state, &route.settings)?;
+        Ok(Self { source, target, topics, conditions, needs_topic: route.rolling.is_none() || !plan.is_whole() })
     }
 }
 
