@@ -17,6 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::ids::{RouteName, TopicId, TopicName};
 use common::plural;
 use kafka_core::client::admin::TopicConfigs;
@@ -61,18 +62,13 @@ struct Known {
     conditions: Option<Vec<Condition>>,
     /// The settings that the target refused at the last attempt.
     refused: BTreeSet<String>,
-    is_source_compacted: bool,
-    cleanup: Cleanup,
-    /// The ids of the topics whose first copy waits or has waited for a comparison.
-    starting: Option<(TopicId, TopicId)>,
-    /// Whether both clusters have responded since then, at least with a refusal.
-    is_compared: bool,
+    /// `None` before the first comparison.
+    is_compacted: Option<BySide<bool>>,
+    first_copy: FirstCopy,
     /// How many attempts in a row have failed with an error that may or may not last.
     unexplained_errors: u32,
     retention: Option<Retention>,
-    /// A lower limit that the target gets once it is approved.
-    lower_retention: Option<Retention>,
-    approved_retention: Option<Retention>,
+    lower_retention: LowerRetention,
     /// The other routes that write the topic.
     peers: Vec<RouteName>,
     /// The settings that have changed at the source and are not safe for the peers, with their values at the target. An
@@ -80,6 +76,36 @@ struct Known {
     deferred: BTreeMap<String, String>,
     /// Whether it was shared before the first copy, and is not widened for this source yet.
     is_joining: bool,
+}
+
+/// Whether the first copy of a topic waits for a comparison. Both clusters must respond, at least with a refusal.
+///
+/// ```text
+/// NotRequested --comparison--> ComparedEarly
+///      |                            |
+///      +---------- request ---------+--> AwaitsComparison --comparison--> Compared
+///                                               ^----- request with other ids --+
+/// ```
+#[derive(Clone, Copy, Debug, Default)]
+enum FirstCopy {
+    #[default]
+    NotRequested,
+    /// Without a request, as for a topic that was copied before the election. It does not count for a later request.
+    ComparedEarly,
+    AwaitsComparison(TopicIds),
+    Compared(TopicIds),
+}
+
+/// Those of the source topic and the target topic.
+type TopicIds = (TopicId, TopicId);
+
+/// A lower limit on the size, which a target with identical offsets gets only once it is approved.
+#[derive(Clone, Copy, Debug, Default)]
+enum LowerRetention {
+    #[default]
+    Unwanted,
+    AwaitsApproval(Retention),
+    Approved(Retention),
 }
 
 /// The cleanup policies of a topic and its target.
@@ -151,13 +177,10 @@ impl ConfigSync {
     }
 
     /// Makes a topic due whose first copy is about to begin, until it `is_compared`.
-    pub fn note_starting(&mut self, topic: &TopicName, ids: (TopicId, TopicId)) {
+    pub fn note_starting(&mut self, topic: &TopicName, ids: TopicIds) {
         let known = self.0.entry(topic.clone()).or_default();
-        if known.starting != Some(ids) {
-            known.starting = Some(ids);
-            known.is_compared = false;
-        }
-        if !known.is_compared {
+        if !matches!(known.first_copy, FirstCopy::Compared(compared) if compared == ids) {
+            known.first_copy = FirstCopy::AwaitsComparison(ids);
             known.read = None;
         }
     }
@@ -230,7 +253,9 @@ impl ConfigSync {
     }
 
     pub fn is_compared(&self, topic: &TopicName) -> bool {
-        self.0.get(topic).is_some_and(|known| known.is_compared)
+        self.0
+            .get(topic)
+            .is_some_and(|known| matches!(known.first_copy, FirstCopy::ComparedEarly | FirstCopy::Compared(_)))
     }
 
     /// That of the target topic, if it is known.
@@ -240,12 +265,18 @@ impl ConfigSync {
 
     /// What the target topic would have after a change that waits for approval.
     pub(crate) fn lower_retention(&self, topic: &TopicName) -> Option<Retention> {
-        self.0.get(topic)?.lower_retention
+        match self.0.get(topic)?.lower_retention {
+            LowerRetention::AwaitsApproval(retention) => Some(retention),
+            LowerRetention::Unwanted | LowerRetention::Approved(_) => None,
+        }
     }
 
     pub fn approve_lower_retention(&mut self, topic: &TopicName) {
         if let Some(known) = self.0.get_mut(topic) {
-            known.approved_retention = known.lower_retention.take();
+            known.lower_retention = match known.lower_retention {
+                LowerRetention::AwaitsApproval(retention) => LowerRetention::Approved(retention),
+                LowerRetention::Unwanted | LowerRetention::Approved(_) => LowerRetention::Unwanted,
+            };
             known.read = None;
         }
     }
@@ -255,11 +286,16 @@ impl ConfigSync {
     }
 
     pub fn cleanup(&self, topic: &TopicName) -> Cleanup {
-        self.0.get(topic).map(|known| known.cleanup).unwrap_or_default()
+        match self.0.get(topic).and_then(|known| known.is_compacted) {
+            None => Cleanup::Unknown,
+            Some(BySide { source: false, target: false }) => Cleanup::Delete,
+            Some(_) => Cleanup::Compact,
+        }
     }
 
     pub fn compacted_sources(&self) -> impl Iterator<Item = &TopicName> {
-        self.0.iter().filter(|(_, known)| known.is_source_compacted).map(|(topic, _)| topic)
+        let compacted = self.0.iter().filter(|(_, known)| known.is_compacted.is_some_and(|sides| sides.source));
+        compacted.map(|(topic, _)| topic)
     }
 }
 
@@ -328,7 +364,12 @@ impl Known {
         }
         let is_unexplained = errors.iter().copied().any(Error::is_retryable);
         self.unexplained_errors = if is_unexplained { self.unexplained_errors.saturating_add(1) } else { 0 };
-        self.is_compared |= !is_unexplained || self.unexplained_errors >= UNEXPLAINED_ERRORS_MAX;
+        if !is_unexplained || self.unexplained_errors >= UNEXPLAINED_ERRORS_MAX {
+            self.first_copy = match self.first_copy {
+                FirstCopy::NotRequested | FirstCopy::ComparedEarly => FirstCopy::ComparedEarly,
+                FirstCopy::AwaitsComparison(ids) | FirstCopy::Compared(ids) => FirstCopy::Compared(ids),
+            };
+        }
     }
 
     /// `None` if the changes wait until the table has them.
@@ -347,7 +388,9 @@ impl Known {
         }
         self.settle_pending(comparison.target);
         self.note_peers(&rules.peers);
-        self.lower_retention = None;
+        if matches!(self.lower_retention, LowerRetention::AwaitsApproval(_)) {
+            self.lower_retention = LowerRetention::Unwanted;
+        }
         if rules.peers.is_empty() {
             self.follow(comparison, rules, synced)
         } else {
@@ -392,8 +435,7 @@ impl Known {
         self.baseline.copied.extend(not_copied(source));
         self.refused = errors.keys().cloned().collect();
         self.note_attempt(&Vec::from_iter(errors.values()));
-        self.is_source_compacted = source.is_compacted();
-        self.cleanup = if source.is_compacted() || target.is_compacted() { Cleanup::Compact } else { Cleanup::Delete };
+        self.is_compacted = Some(BySide { source: source.is_compacted(), target: target.is_compacted() });
         self.retention = Some(Retention::of(target));
         self.conditions = Some(rules.reporter.conditions(alteration.comparison(), rules.replicas, errors));
     }
@@ -434,9 +476,12 @@ impl Known {
         let mut copied = comparable(pair.source);
         let retention = Retention::of(&pair.target.with(&changes));
         let is_lower = retention.bytes.unwrap_or(u64::MAX) < pair.target.retention_bytes().unwrap_or(u64::MAX);
-        self.approved_retention.take_if(|approved| *approved != retention);
-        if view.settings.options.keeps_offsets() && is_lower && self.approved_retention.is_none() {
-            self.lower_retention = Some(retention);
+        let is_approved = matches!(self.lower_retention, LowerRetention::Approved(approved) if approved == retention);
+        if !is_approved {
+            self.lower_retention = LowerRetention::Unwanted;
+        }
+        if view.settings.options.keeps_offsets() && is_lower && !is_approved {
+            self.lower_retention = LowerRetention::AwaitsApproval(retention);
             for key in [RETENTION_BYTES, CLEANUP_POLICY] {
                 changes.remove(key);
                 copied.extend(self.baseline.copied.get(key).map(|before| (key.to_owned(), before.clone())));
