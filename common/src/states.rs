@@ -52,6 +52,62 @@ named_enums! {
         Leaving = "leaving",
     }
 
+    PartitionState {
+        /// It has no owner.
+        Unassigned = "unassigned",
+        /// Its owner copies it, or is about to.
+        Assigned = "assigned",
+        /// Its owner is releasing it.
+        Releasing = "releasing",
+        /// It is stalled, and continues by itself when the cause is gone.
+        Waiting = "waiting",
+        /// An operator paused it, or deleted its source topic.
+        Paused = "paused",
+        /// It is stalled until an operator decides.
+        Failed = "failed",
+    }
+
+    WorkerState {
+        Live = "live",
+        /// It is disconnected, or its heartbeats are missing.
+        Suspect = "suspect",
+        Lost = "lost",
+        Draining = "draining",
+        Drained = "drained",
+    }
+
+    ControllerRole {
+        Leader = "leader",
+        Follower = "follower",
+        Candidate = "candidate",
+        Learner = "learner",
+        Unreachable = "unreachable",
+    }
+
+    BalanceState {
+        /// Partitions move only to workers that have joined.
+        Idle = "idle",
+        Running = "running",
+        Frozen = "frozen",
+    }
+
+    /// What a row of `route plan` predicts: see `TopicChange` in `admin.proto`. The row of a condition has the action
+    /// of its rule instead.
+    PlanAction {
+        Create = "create",
+        Copy = "copy",
+        Grow = "grow",
+        Widen = "widen",
+        Wait = "wait",
+        Remove = "remove",
+        Delete = "delete",
+        Compare = "compare",
+        Fill = "fill",
+        Differs = "differs",
+        Needs = "needs",
+        Filter = "filter",
+    }
+
     /// Whether a consumer group could continue at the target.
     GroupState {
         Synced = "synced",

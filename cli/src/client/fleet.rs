@@ -1,5 +1,6 @@
 //! What a command works with, and the requests that several commands send.
 
+use common::states::TopicState;
 use model::table::stored::TOPOLOGIES;
 use proto::v1::{
     ChangeReply, GetTopologyRequest, ListControllersRequest, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest,
@@ -91,5 +92,5 @@ pub async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
 pub async fn topics(fleet: &Fleet, route: &str) -> Result<Vec<Topic>, Failure> {
     let request = ListTopicsRequest { route: route.to_owned(), ..Default::default() };
     let reply = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?;
-    Ok(reply.topics.into_iter().filter(|topic| topic.state != "leaving").collect())
+    Ok(reply.topics.into_iter().filter(|topic| topic.state != TopicState::Leaving.name()).collect())
 }

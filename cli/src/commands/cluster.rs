@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use common::config::ClientProperties;
 use common::ids::ClusterName;
+use common::states::RouteState;
 use kafka_core::properties::{registry, shown_bootstrap};
 use proto::v1::{
     AddClusterRequest, ChangeReply, Cluster, ClusterStatus, ListClustersRequest, RemoveClusterRequest, Route,
@@ -240,7 +241,8 @@ pub async fn remove_when_unused(fleet: &Fleet, name: &str, timeout: Duration) ->
     let call = async |mut admin: Admin, context| {
         admin.remove_cluster(RemoveClusterRequest { context: Some(context), name: name.to_owned() }).await
     };
-    let stays = |route: &Route| route.state != "leaving" && (route.source == name || route.target == name);
+    let stays =
+        |route: &Route| route.state != RouteState::Leaving.name() && (route.source == name || route.target == name);
     let deadline = Instant::now() + timeout;
     loop {
         match fleet.client.change("replisome cluster list", call).await {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use common::states::ControllerRole;
 use proto::v1::{
     AddControllerRequest, Controller, ControllerChangeReply, ListControllersRequest, RemoveControllerRequest,
     RequestContext, UpgradeFormatRequest,
@@ -124,7 +125,7 @@ pub struct ControllerRow {
 impl From<Controller> for ControllerRow {
     fn from(controller: Controller) -> Self {
         // An unreachable controller has no values.
-        let told = |number: u64| (controller.role != UNREACHABLE).then_some(number);
+        let told = |number: u64| (controller.role != ControllerRole::Unreachable.name()).then_some(number);
         Self {
             term: told(controller.term),
             applied: told(controller.applied),
@@ -162,11 +163,12 @@ impl Row for ControllerRow {
     }
 }
 
-const UNREACHABLE: &str = "unreachable";
-
 /// The address of the leader in this list, if any.
 pub fn leader(controllers: &[Controller]) -> Option<String> {
-    controllers.iter().find(|controller| controller.role == "leader").map(|leader| leader.address.clone())
+    controllers
+        .iter()
+        .find(|controller| controller.role == ControllerRole::Leader.name())
+        .map(|leader| leader.address.clone())
 }
 
 /// Whether a list names the current leader. A former one that is cut off from the others still names itself.
@@ -177,7 +179,10 @@ fn is_current(controllers: &[Controller]) -> bool {
 
 /// How many voters have answered.
 fn answering(controllers: &[Controller]) -> u64 {
-    controllers.iter().filter(|controller| controller.votes && controller.role != UNREACHABLE).count() as u64
+    controllers
+        .iter()
+        .filter(|controller| controller.votes && controller.role != ControllerRole::Unreachable.name())
+        .count() as u64
 }
 
 async fn list(fleet: Fleet) -> Result<(), Failure> {
@@ -225,8 +230,8 @@ mod tests {
         let check = |roles: [&str; 3]| {
             is_current(&roles.map(|role| Controller { role: role.to_owned(), votes: true, ..Controller::default() }))
         };
-        assert!(check([UNREACHABLE, "follower", "leader"]));
-        assert!(!check(["leader", UNREACHABLE, UNREACHABLE]));
-        assert!(!check([UNREACHABLE, "follower", "candidate"]));
+        assert!(check(["unreachable", "follower", "leader"]));
+        assert!(!check(["leader", "unreachable", "unreachable"]));
+        assert!(!check(["unreachable", "follower", "candidate"]));
     }
 }

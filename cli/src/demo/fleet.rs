@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use common::ids::{Partition, TopicName, TopicPartition};
+use common::states::{PartitionState, WorkerState};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -106,7 +107,7 @@ impl Fleet {
     /// The owners of all assigned partitions.
     pub async fn owners(&self) -> Result<Owners, Failure> {
         let rows: Vec<Assignment> = self.list("assignment").await?;
-        let owned = rows.into_iter().filter(|row| row.state == "assigned").filter_map(|row| {
+        let owned = rows.into_iter().filter(|row| row.state == PartitionState::Assigned.name()).filter_map(|row| {
             let owner = Owner { worker: row.worker?, session: row.session?, epoch: row.epoch };
             Some((TopicPartition::new(row.topic, row.partition), owner))
         });
@@ -125,7 +126,7 @@ impl Fleet {
             state: String,
         }
         let workers: Vec<Worker> = self.list("worker").await?;
-        Ok(workers.iter().filter(|worker| worker.state == "live").count())
+        Ok(workers.iter().filter(|worker| worker.state == WorkerState::Live.name()).count())
     }
 
     async fn list<T: DeserializeOwned>(&self, noun: &str) -> Result<Vec<T>, Failure> {

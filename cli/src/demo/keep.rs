@@ -5,6 +5,7 @@ use std::env;
 use std::time::Duration;
 
 use common::shell::word;
+use common::states::ControllerRole;
 use tokio::time::sleep;
 
 use super::clusters::ROUTE;
@@ -25,7 +26,9 @@ pub async fn prepare(runner: &Runner) -> Result<(), Failure> {
     runner.fleet.children.restart_killed()?;
     let is_whole = async || {
         let controllers = runner.fleet.controllers().await.ok()?;
-        let voters = controllers.iter().filter(|controller| ["leader", "follower"].contains(&controller.role.as_str()));
+        let voters = controllers.iter().filter(|controller| {
+            matches!(ControllerRole::parse(&controller.role), Some(ControllerRole::Leader | ControllerRole::Follower))
+        });
         let workers = runner.fleet.live_workers().await.ok()?;
         ((voters.count() as u64, workers as u64) == (CONTROLLERS, WORKERS)).then_some(())
     };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common::ids::TopicPartition;
+use common::states::ControllerRole;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::audit::{Audit, audit};
@@ -157,7 +158,7 @@ fn is_complete(owners: &Owners, counts: impl Fn(&TopicPartition) -> bool) -> boo
 
 async fn leader(runner: &Runner) -> Option<u64> {
     let controllers = runner.fleet.controllers().await.ok()?;
-    controllers.iter().find(|controller| controller.role == "leader").map(|leader| leader.id)
+    controllers.iter().find(|controller| controller.role == ControllerRole::Leader.name()).map(|leader| leader.id)
 }
 
 fn seconds(duration: Duration) -> String {

@@ -25,7 +25,9 @@ impl From<Reason> for ReasonRow {
 /// The text of a reason and that of a pause, as far as they exist.
 pub fn text(reason: Option<&ReasonRow>, pause_reason: Option<&str>) -> String {
     match (reason, pause_reason) {
-        (Some(reason), Some(why)) if reason.kind != "paused" => format!("{}; {}", reason.text, paused(why)),
+        (Some(reason), Some(why)) if reason.kind != common::reason::Reason::Paused.kind() => {
+            format!("{}; {}", reason.text, paused(why))
+        }
         (_, Some(why)) => paused(why),
         (reason, None) => reason.map(|reason| reason.text.clone()).unwrap_or_default(),
     }

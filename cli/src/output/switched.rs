@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use common::states::{RouteState, SwitchState};
+use common::states::{PartitionState, RouteState, SwitchState};
 use proto::v1::{GetStatusReply, Route};
 
 pub const SWITCHED: &str = "switched";
-const PAUSED: &str = "paused";
+/// Routes and topics have the same name for it.
+const PAUSED: &str = PartitionState::Paused.name();
 
 /// The state for a table or a page.
 pub fn shown_state(state: &str, is_switched: bool) -> &str {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::route_options::Delivery;
-use common::states::SwitchState;
+use common::states::{RouteState, SwitchState, TopicState};
 use proto::v1::{Cluster, Route, Topic};
 
 use super::file::{FleetFile, Properties, RouteFile, TopicFile};
@@ -24,10 +24,12 @@ pub struct ListedRoute {
 impl Current {
     pub fn new(clusters: Vec<Cluster>, routes: Vec<Route>, topics: Vec<Topic>) -> Self {
         let mut listed = BTreeMap::new();
-        for route in routes.into_iter().filter(|route| route.recovers.is_empty() && route.state != "leaving") {
+        for route in
+            routes.into_iter().filter(|route| route.recovers.is_empty() && route.state != RouteState::Leaving.name())
+        {
             listed.insert(route.name.clone(), ListedRoute { route, topics: BTreeMap::new() });
         }
-        for topic in topics.into_iter().filter(|topic| topic.state != "leaving") {
+        for topic in topics.into_iter().filter(|topic| topic.state != TopicState::Leaving.name()) {
             if let Some(route) = listed.get_mut(&topic.route) {
                 route.topics.insert(topic.topic.clone(), topic);
             }
@@ -94,7 +96,7 @@ impl ListedRoute {
             spec,
             is_exact,
             removed: removed.filter(|pattern| !route.exclude.contains(pattern)).collect(),
-            paused: route.state == "paused",
+            paused: route.state == RouteState::Paused.name(),
             topics: self.topics.values().filter(|topic| topic.by_name).map(entry).collect(),
             ..RouteFile::between(route.source.clone(), route.target.clone())
         }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use common::command;
 use common::plural::listed;
 use common::route_options::Schemas;
+use common::states::RouteState;
 use model::switch::request::rolling_switch;
 use proto::v1::Topic;
 
@@ -66,7 +67,7 @@ impl Entry<'_> {
         if route.switched {
             wanted.paused = self.in_fleet.paused;
             if self.in_file.paused {
-                let running = self.partners.iter().find(|partner| partner.route.state != "paused")?;
+                let running = self.partners.iter().find(|partner| partner.route.state != RouteState::Paused.name())?;
                 let reverse = &running.route.name;
                 let pause = command!("replisome route pause {}", reverse);
                 let note =

@@ -8,6 +8,7 @@ use common::command;
 use common::offsets::StartPosition;
 use common::plural::listed;
 use common::route_options::OnExistingCopies;
+use common::states::TopicState;
 use proto::v1::Topic;
 
 use super::current::{Current, ListedRoute};
@@ -55,7 +56,9 @@ pub fn find(
             if let Some(staying) = wanted.routes.get(from).map(Selection::of) {
                 topics.retain(|topic| !staying.contains(&topic.topic) && (prune || !topic.by_name));
             } else if reverses.contains_key(from) || !prune {
-                if topics.iter().any(|topic| topic.state != "paused") && !current.file.routes[from].paused {
+                if topics.iter().any(|topic| topic.state != TopicState::Paused.name())
+                    && !current.file.routes[from].paused
+                {
                     let remedy = if reverses.contains_key(from) {
                         "a switch has started that route, so keep its name"
                     } else {

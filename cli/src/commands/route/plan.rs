@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::plural::counted;
+use common::states::PlanAction;
 use proto::v1::{PlanRouteRequest, TopicChange, UpdateRouteRequest};
 use serde::Serialize;
 
@@ -76,8 +77,9 @@ fn page(rows: Vec<ChangeRow>) -> String {
     let of_findings = (!findings.is_empty()).then(|| counted(findings.len(), "finding"));
     let summary =
         Vec::from_iter(counts.iter().map(|(action, count)| format!("{count} {action}")).chain(of_findings)).join(", ");
-    let (ordinary, mut shown): (Vec<_>, Vec<_>) =
-        rows.into_iter().partition(|row| matches!(row.action.as_str(), "create" | "copy"));
+    let (ordinary, mut shown): (Vec<_>, Vec<_>) = rows
+        .into_iter()
+        .partition(|row| matches!(PlanAction::parse(&row.action), Some(PlanAction::Create | PlanAction::Copy)));
     let omitted = ordinary.len().saturating_sub(ORDINARY_MAX);
     shown.extend(ordinary.into_iter().take(ORDINARY_MAX));
     let mut page = format!("Plan: {summary}\n\n{}", print::table(&shown, 0).trim_end());

@@ -5,6 +5,7 @@ mod watch;
 use std::collections::BTreeMap;
 
 use common::plural::counted;
+use common::states::{BalanceState, WorkerState};
 use proto::v1::{GetStatusReply, GetStatusRequest, RebalanceState};
 use serde::Serialize;
 
@@ -121,13 +122,13 @@ impl Rebalance {
     fn text(&self) -> String {
         let Self { state, since, moves, moves_max } = self;
         let since = since.map(|since| format!(" since revision {since}")).unwrap_or_default();
-        match state.as_str() {
-            "idle" => String::new(),
-            "running" => {
+        match BalanceState::parse(state) {
+            Some(BalanceState::Idle) => String::new(),
+            Some(BalanceState::Running) => {
                 let most = moves_max.map(|max| format!(" of {max}")).unwrap_or_default();
                 format!("running{since}, moves so far: {moves}{most}")
             }
-            state => format!("{state}{since}"),
+            Some(BalanceState::Frozen) | None => format!("{state}{since}"),
         }
     }
 }
@@ -200,7 +201,8 @@ impl Status {
     /// Each build that runs in the fleet, with the number of its controllers and workers.
     fn versions(&self) -> String {
         let controllers = self.controllers.iter().map(|controller| &controller.version);
-        let workers = self.workers.iter().filter(|worker| worker.state != "lost").map(|worker| &worker.version);
+        let workers =
+            self.workers.iter().filter(|worker| worker.state != WorkerState::Lost.name()).map(|worker| &worker.version);
         let mut members = BTreeMap::<&str, usize>::new();
         for version in controllers.chain(workers).flatten() {
             *members.entry(version).or_default() += 1;

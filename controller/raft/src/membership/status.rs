@@ -1,6 +1,7 @@
 //! The status of a node: whether it leads, which node leads, and what prevents it from taking part.
 
 use common::bug::{self, Bug};
+use common::states::ControllerRole;
 use openraft::ServerState;
 
 use crate::types::Metrics;
@@ -69,18 +70,18 @@ pub struct ControllerView {
 impl ControllerView {
     /// Whether it responds, and cannot read this data format.
     pub fn lacks_format(&self, format: u8) -> bool {
-        self.role != "unreachable" && self.format < u32::from(format)
+        self.role != ControllerRole::Unreachable.name() && self.format < u32::from(format)
     }
 }
 
 /// The role of this node according to openraft.
 pub(crate) fn role(metrics: &Metrics) -> &'static str {
     match metrics.state {
-        ServerState::Leader => "leader",
-        ServerState::Follower => "follower",
-        ServerState::Candidate => "candidate",
-        ServerState::Learner => "learner",
-        ServerState::Shutdown => "unreachable",
+        ServerState::Leader => ControllerRole::Leader.name(),
+        ServerState::Follower => ControllerRole::Follower.name(),
+        ServerState::Candidate => ControllerRole::Candidate.name(),
+        ServerState::Learner => ControllerRole::Learner.name(),
+        ServerState::Shutdown => ControllerRole::Unreachable.name(),
     }
 }
 

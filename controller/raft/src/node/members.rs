@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use common::states::ControllerRole;
 use model::command_log::ProposeError;
 use openraft::error::{ChangeMembershipError, ClientWriteError, Fatal, RaftError};
 use openraft::{ChangeMembers, ServerState};
@@ -66,7 +67,13 @@ impl RaftNode {
                         entries_behind,
                     }
                 }
-                _ => ControllerView { id, address, role: "unreachable".into(), votes, ..ControllerView::default() },
+                _ => ControllerView {
+                    id,
+                    address,
+                    role: ControllerRole::Unreachable.name().into(),
+                    votes,
+                    ..ControllerView::default()
+                },
             }
         };
         members.into_iter().map(view).collect()

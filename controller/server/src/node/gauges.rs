@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use common::clock::now_ms;
 use common::scrape::Collector;
+use common::states::PartitionState;
 use leader::{LeaderHandle, catch_panic};
 use metrics::gauge;
 use raft::RaftNode;
@@ -17,7 +18,7 @@ use crate::base::{CurrentLeader, Leadership, Server};
 use crate::metrics::{APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM};
 use crate::status::leader_metrics::Metrics;
 use crate::status::reachability_task;
-use crate::views::partitions::{NEVER_SEEN, PartitionState};
+use crate::views::partitions::NEVER_SEEN;
 
 /// How often the gauges are published.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -106,7 +107,7 @@ async fn update_fleet(server: &Server, leading: &Leadership) -> Infallible {
 }
 
 fn publish_partitions(count: impl Fn(&str) -> u32) {
-    for state in PartitionState::ALL.map(PartitionState::name).into_iter().chain([NEVER_SEEN]) {
+    for state in PartitionState::ALL.iter().map(|state| state.name()).chain([NEVER_SEEN]) {
         gauge!(PARTITIONS, "state" => state).set(count(state));
     }
 }

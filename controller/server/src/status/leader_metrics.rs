@@ -8,7 +8,7 @@ use common::ids::{ClusterName, RouteName, TopicName};
 use common::lag::Lag;
 use common::reason::Side;
 use common::scrape::{Label, Scrape};
-use common::states::{self, RouteState, Severity};
+use common::states::{self, ControllerRole, PartitionState, RouteState, Severity};
 use kafka_core::error::ErrorKind;
 use leader::observed::incidents;
 use leader::routes::groups::SyncResult;
@@ -21,7 +21,7 @@ use super::{Survey, all_conditions, survey};
 use crate::base::reachability::{Reachability, Responses};
 use crate::base::{Leadership, Server};
 use crate::metrics::*;
-use crate::views::partitions::{PartitionState, Sum};
+use crate::views::partitions::Sum;
 use crate::views::{clusters, groups, tokens};
 
 /// So many groups have a series of their own, those that are not `synced` first.
@@ -107,7 +107,9 @@ impl Metrics {
     pub fn write(&self, scrape: &mut Scrape) {
         self.write_conditions(scrape);
         for voter in self.controllers.iter().filter(|controller| controller.votes) {
-            let is_available = voter.role != "unreachable" && voter.trouble.is_empty() && voter.entries_behind == 0;
+            let is_available = voter.role != ControllerRole::Unreachable.name()
+                && voter.trouble.is_empty()
+                && voter.entries_behind == 0;
             scrape.add(VOTER_AVAILABLE, &[("controller", &voter.id)], is_available);
         }
         for (family, clusters) in [(CLUSTER_REACHABLE, &self.reachable), (CLUSTER_THROTTLED, &self.throttled)] {
@@ -162,7 +164,7 @@ impl Metrics {
 
     fn write_topics(&self, scrape: &mut Scrape) {
         for (route, sum) in &self.routes {
-            for condition in PartitionState::ALL {
+            for &condition in PartitionState::ALL {
                 scrape.add(ROUTE_PARTITIONS, &[("route", route), ("state", &condition.name())], sum.count(condition));
             }
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::command;
 use common::ids::{FleetId, PoolName, RouteName, RoutePartition, SessionId, WorkerId};
 use common::plural::{counted, counted_with, listed, listed_up_to};
+use common::states::{ControllerRole, WorkerState};
 use kafka_core::error::Error;
 use model::condition::{Code, Condition};
 use model::table::{Balance, ReassignmentDelay, State};
@@ -55,7 +56,7 @@ pub fn of_controllers(
             trouble.clone(),
         ));
     }
-    for controller in controllers.iter().filter(|controller| controller.role == "unreachable") {
+    for controller in controllers.iter().filter(|controller| controller.role == ControllerRole::Unreachable.name()) {
         let v1::Controller { id, address, .. } = controller;
         conditions.push(Condition::failed(
             Code::ControllerUnreachable,
@@ -114,10 +115,13 @@ pub fn of_controllers(
 /// is replaced by the controller that reports this role, if any.
 fn reachable_leader(controllers: &[v1::Controller], status: &RaftStatus) -> Option<(u64, String)> {
     let (id, address) = status.leader.clone()?;
-    if !controllers.iter().any(|controller| controller.id == id && controller.role == "unreachable") {
+    if !controllers
+        .iter()
+        .any(|controller| controller.id == id && controller.role == ControllerRole::Unreachable.name())
+    {
         return Some((id, address));
     }
-    let leaders = controllers.iter().filter(|controller| controller.role == "leader");
+    let leaders = controllers.iter().filter(|controller| controller.role == ControllerRole::Leader.name());
     leaders.max_by_key(|leader| leader.term).map(|leader| (leader.id, leader.address.clone()))
 }
 
@@ -131,8 +135,10 @@ pub fn of_old_versions(controllers: &[v1::Controller], workers: &[v1::Worker]) -
         )
     };
     let mut conditions: Vec<Condition> = releases::behind(controllers).map(controller).collect();
-    let old: Vec<&v1::Worker> =
-        workers.iter().filter(|worker| worker.state != "lost" && releases::is_older(&worker.version)).collect();
+    let old: Vec<&v1::Worker> = workers
+        .iter()
+        .filter(|worker| worker.state != WorkerState::Lost.name() && releases::is_older(&worker.version))
+        .collect();
     if let Some(v1::Worker { id, version, .. }) = old.first() {
         let count = old.len();
         conditions.push(
@@ -166,13 +172,13 @@ pub fn of_pools(state: &State, unassigned: &BTreeMap<PoolName, u32>, workers: &[
     let mut conditions = Vec::new();
     for pool in &pools {
         let in_state = |state| Vec::from_iter(named(workers, state).filter(|worker| worker.pool == pool.as_str()));
-        let suspects = in_state("suspect");
+        let suspects = in_state(WorkerState::Suspect);
         match state.holds().get(pool) {
             Some(hold) => conditions.push(of_hold(pool, hold, &suspects).affecting(routes_of_pool(state, pool))),
             None => conditions.extend(of_suspects(&suspects)),
         }
-        let lost = in_state("lost");
-        let is_served = !in_state("live").is_empty();
+        let lost = in_state(WorkerState::Lost);
+        let is_served = !in_state(WorkerState::Live).is_empty();
         match unassigned.get(pool) {
             Some(partitions) if !is_served => {
                 conditions.push(of_unserved(pool, *partitions, &lost).affecting(routes_of_pool(state, pool)));
@@ -305,8 +311,8 @@ pub fn of_foreign_workers(state: &State, foreign: &BTreeMap<WorkerId, FleetId>) 
     ))
 }
 
-fn named<'a>(workers: &'a [v1::Worker], state: &'static str) -> impl Iterator<Item = &'a v1::Worker> {
-    workers.iter().filter(move |worker| worker.state == state)
+fn named(workers: &[v1::Worker], state: WorkerState) -> impl Iterator<Item = &v1::Worker> {
+    workers.iter().filter(move |worker| worker.state == state.name())
 }
 
 /// A freeze of balancing, which somebody may have forgotten.

@@ -23,6 +23,7 @@ use std::time::SystemTime;
 use common::clock::now_ms;
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, PoolName, RouteName, TopicName};
+use common::states::PartitionState;
 use kafka_core::error::Error;
 use leader::routes::schemas;
 use model::condition::{self, Area, Condition};
@@ -31,7 +32,7 @@ use proto::v1;
 use tls::Role;
 
 use crate::base::{Caller, Leadership, Server};
-use crate::views::partitions::{NEVER_SEEN, Observed, PartitionState, Sum};
+use crate::views::partitions::{NEVER_SEEN, Observed, Sum};
 use crate::views::standing::{self, Standing};
 use crate::views::{clusters, controllers, identical, rebalance, routes, workers};
 use outages::{CopyingRoutes, Outages};
@@ -149,7 +150,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         controller_epoch: state.controller_epoch().0,
         workers,
         routes,
-        partitions: PartitionState::ALL.map(count).into_iter().chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
+        partitions: PartitionState::ALL.iter().copied().map(count).chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
         rebalance: Some(rebalance::state(&state)),
         notes: format::note(&state).into_iter().chain(condition::notes(&conditions)).collect(),
         ..v1::GetStatusReply::default()

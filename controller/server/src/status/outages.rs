@@ -16,13 +16,14 @@ use common::ids::{ClusterName, RouteName};
 use common::lag::{Basis, Lag};
 use common::plural::listed_up_to;
 use common::reason::{Reason, Side};
+use common::states::PartitionState;
 use kafka_core::error::Error;
 use model::condition::{Code, Condition};
 use proto::v1::Route;
 
 use super::stalls::Stall;
 use crate::base::reachability::Reachability;
-use crate::views::partitions::{PartitionState, Row};
+use crate::views::partitions::Row;
 
 const RUNBOOK: &str = "docs/disaster-recovery.md";
 /// How many routes one sentence names.

@@ -9,51 +9,13 @@ use common::clock::now_ms;
 use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
 use common::lag::{Basis, Lag};
 use common::reason::Reason;
+use common::states::PartitionState;
 use leader::observed::positions::Reached;
 use leader::observed::throughput::Copied;
 use leader::routes::groups::SyncResult;
 use leader::{LeaderHandle, Liveness};
 use logs::compare::filtered::FilterCounts;
 use model::table::{AssignmentState, Cause, DesiredState, PartitionRow, State, Topic};
-
-/// The state of a partition.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum PartitionState {
-    /// It has no owner.
-    Unassigned,
-    /// Its owner copies it, or is about to.
-    Assigned,
-    /// Its owner is releasing it.
-    Releasing,
-    /// It is stalled, and continues by itself when the cause is gone.
-    Waiting,
-    /// An operator paused it, or deleted its source topic.
-    Paused,
-    /// It is stalled until an operator decides.
-    Failed,
-}
-
-impl PartitionState {
-    /// All conditions, in the order above.
-    pub const ALL: [Self; 6] =
-        [Self::Unassigned, Self::Assigned, Self::Releasing, Self::Waiting, Self::Paused, Self::Failed];
-
-    /// The name in commands and metrics.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Unassigned => "unassigned",
-            Self::Assigned => "assigned",
-            Self::Releasing => "releasing",
-            Self::Waiting => "waiting",
-            Self::Paused => "paused",
-            Self::Failed => "failed",
-        }
-    }
-
-    fn standing_still(reason: &Reason) -> Self {
-        if reason.heals() { Self::Waiting } else { Self::Failed }
-    }
-}
 
 /// A state that release 7017ef2 listed. No partition was ever seen in it, but scripts may read its count.
 pub const NEVER_SEEN: &str = "fencing";
@@ -190,7 +152,7 @@ impl Observed {
             sum.add(Sum {
                 partitions: 1,
                 lag: row.lag,
-                conditions: PartitionState::ALL.map(|condition| u32::from(condition == row.condition)),
+                conditions: std::array::from_fn(|index| u32::from(PartitionState::ALL[index] == row.condition)),
                 lag_time: match &row.progress {
                     Some(progress) if row.lag != Lag::ZERO => progress.lag_time,
                     _ => Duration::ZERO,
@@ -404,18 +366,20 @@ fn condition(
     match (assignment, desired) {
         (AssignmentState::Releasing { .. }, _) => (PartitionState::Releasing, None),
         (AssignmentState::Assigned { .. }, _) => match phase {
-            Some(Phase::Held(reason)) => (PartitionState::standing_still(reason), Some((**reason).clone())),
+            Some(Phase::Held(reason)) => (standing_still(reason), Some((**reason).clone())),
             _ => (PartitionState::Assigned, None),
         },
         (AssignmentState::Unassigned(_), DesiredState::Stop(Cause::Paused, reason)) => {
             (PartitionState::Paused, Some(*reason))
         }
         (AssignmentState::Unassigned(_), DesiredState::Stop(_, reason)) => (PartitionState::Unassigned, Some(*reason)),
-        (AssignmentState::Unassigned(_), DesiredState::Stay(reason)) => {
-            (PartitionState::standing_still(&reason), Some(*reason))
-        }
+        (AssignmentState::Unassigned(_), DesiredState::Stay(reason)) => (standing_still(&reason), Some(*reason)),
         (AssignmentState::Unassigned(_), DesiredState::Run) => (PartitionState::Unassigned, None),
     }
+}
+
+fn standing_still(reason: &Reason) -> PartitionState {
+    if reason.heals() { PartitionState::Waiting } else { PartitionState::Failed }
 }
 
 /// Why a partition that should run is not copied: it is moving, or has no worker.

@@ -1,6 +1,7 @@
 //! Shows the state of balancing, and the moves that it would make.
 
 use common::ids::SessionId;
+use common::states::BalanceState;
 use leader::base::errors::RequestError;
 use model::planner::{PlanInput, Shift, preview};
 use model::table::{Balance, Cause, State};
@@ -22,14 +23,14 @@ pub async fn plan(server: &Server, request: v1::PlanRebalanceRequest) -> Result<
 
 /// The state of balancing.
 pub fn state(state: &State) -> v1::RebalanceState {
-    let (word, since, run) = match state.balance() {
-        Balance::Idle => ("idle", 0, None),
-        Balance::Running(run) => ("running", run.since.0, Some(run)),
-        Balance::Frozen { since } => ("frozen", since.0, None),
+    let (balance, since, run) = match state.balance() {
+        Balance::Idle => (BalanceState::Idle, 0, None),
+        Balance::Running(run) => (BalanceState::Running, run.since.0, Some(run)),
+        Balance::Frozen { since } => (BalanceState::Frozen, since.0, None),
     };
     let moves = run.map_or(0, |run| run.moves);
     let moves_max = run.and_then(|run| run.moves_max);
-    v1::RebalanceState { state: word.to_owned(), since, moves, moves_max }
+    v1::RebalanceState { state: balance.to_string(), since, moves, moves_max }
 }
 
 pub fn moves_max(request: Option<u32>) -> Result<Option<u32>, RequestError> {

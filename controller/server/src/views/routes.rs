@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
-use common::states::{RouteState, SwitchState};
+use common::states::{PartitionState, RouteState, SwitchState};
 use kafka_core::error::Error;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
@@ -14,7 +14,7 @@ use proto::v1;
 use tokio::time::Instant;
 
 use crate::base::{Server, parse};
-use crate::views::partitions::{Observed, PartitionState, Sum};
+use crate::views::partitions::{Observed, Sum};
 use crate::views::pauses::Pauses;
 use crate::views::{failover_loss, identical, standing};
 

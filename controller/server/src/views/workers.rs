@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::{SessionId, WorkerId};
+use common::states::WorkerState;
 use leader::base::errors::RequestError;
 use model::table::{Presence, State, Worker};
 use proto::v1;
@@ -37,7 +38,7 @@ pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
         Some(v1::Worker {
             id: id.to_string(),
             session: worker.session.to_string(),
-            state: word(state, worker, partitions, observed)?.to_owned(),
+            state: state_of(state, worker, partitions, observed)?.to_string(),
             address: worker.address.clone(),
             partitions,
             version: worker.software.clone(),
@@ -52,18 +53,18 @@ pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
 }
 
 /// The state of a worker; `None` if it is not listed.
-fn word(state: &State, worker: &Worker, partitions: u32, observed: &Observed) -> Option<&'static str> {
+fn state_of(state: &State, worker: &Worker, partitions: u32, observed: &Observed) -> Option<WorkerState> {
     let is_draining = match worker.presence {
         Presence::Registered => state.is_draining(worker.session),
         // An operator who drains a missing worker does not expect it to return.
-        Presence::Left | Presence::Lost if worker.drained => return Some("drained"),
-        Presence::Lost => return Some("lost"),
+        Presence::Left | Presence::Lost if worker.drained => return Some(WorkerState::Drained),
+        Presence::Lost => return Some(WorkerState::Lost),
         Presence::Left => return None,
     };
     Some(match (observed.is_responsive(worker.session), is_draining) {
-        (false, _) => "suspect",
-        (true, true) if partitions > 0 => "draining",
-        (true, true) => "drained",
-        (true, false) => "live",
+        (false, _) => WorkerState::Suspect,
+        (true, true) if partitions > 0 => WorkerState::Draining,
+        (true, true) => WorkerState::Drained,
+        (true, false) => WorkerState::Live,
     })
 }

@@ -1,5 +1,6 @@
 //! The confirmation before a change, and the leader's notes after it.
 
+use common::states::WorkerState;
 use maud::html;
 use proto::v1::Worker;
 
@@ -35,7 +36,7 @@ pub fn confirm(view: View<'_>, action: &Action) -> Page {
 /// The workers that can take a partition of a route.
 fn candidates<'a>(View { status, .. }: View<'a>, route: &str) -> impl Iterator<Item = &'a Worker> + use<'a> {
     let pool = status.routes.iter().find(|known| known.name == route).map(|route| &route.pool);
-    status.workers.iter().filter(move |worker| worker.state == "live" && Some(&worker.pool) == pool)
+    status.workers.iter().filter(move |worker| worker.state == WorkerState::Live.name() && Some(&worker.pool) == pool)
 }
 
 pub fn done(action: &Action, notes: &[String]) -> Page {

@@ -1,6 +1,6 @@
 //! The fleet at a glance, as `replisome status` shows it.
 
-use common::states::RouteState;
+use common::states::{BalanceState, ControllerRole, PartitionState, RouteState, WorkerState};
 use maud::{Markup, html};
 use proto::v1::{Controller, Route, RouteHistory, TopologyCluster, Worker};
 
@@ -23,10 +23,11 @@ pub fn page(
     let share = |some: u64, all: u64| format!("{} / {}", grouped(some), grouped(all));
     let mut partitions = shown_partitions(status);
     partitions.remove(SWITCHED);
-    let assigned = partitions.get("assigned").copied().unwrap_or(0);
+    let assigned = partitions.get(PartitionState::Assigned.name()).copied().unwrap_or(0);
     let unswitched = status.routes.iter().filter(|route| !route.switched).count();
-    let live = status.workers.iter().filter(|worker| worker.state == "live").count();
-    let reached = status.controllers.iter().filter(|controller| controller.role != "unreachable").count();
+    let live = status.workers.iter().filter(|worker| worker.state == WorkerState::Live.name()).count();
+    let reached =
+        status.controllers.iter().filter(|controller| controller.role != ControllerRole::Unreachable.name()).count();
     let running =
         status.routes.iter().filter(|route| RouteState::parse(&route.state) == Some(RouteState::Running)).count();
     let summary = [
@@ -62,7 +63,7 @@ pub fn without_leader(view: View<'_>) -> Page {
 }
 
 fn heading(View { status, .. }: View<'_>) -> Markup {
-    let rebalance = status.rebalance.as_ref().filter(|rebalance| rebalance.state != "idle");
+    let rebalance = status.rebalance.as_ref().filter(|rebalance| rebalance.state != BalanceState::Idle.name());
     html! {
         div #heading {
             div {
@@ -116,7 +117,7 @@ fn workers(view: View<'_>, window: Window) -> Markup {
     };
     // In a long list, those that need attention are on the first page.
     let mut workers = Vec::from_iter(&view.status.workers);
-    workers.sort_by_key(|worker| worker.state == "live");
+    workers.sort_by_key(|worker| worker.state == WorkerState::Live.name());
     let empty = html! { "No workers. Start one with " code { "replisome worker run" } };
     html! { section #workers { h2 { "Workers" } (table(view, &columns, &window.of(workers), empty, row)) } }
 }
@@ -124,10 +125,12 @@ fn workers(view: View<'_>, window: Window) -> Markup {
 fn controllers(view: View<'_>) -> Markup {
     let columns = ["Controller", "Role", "Address", "Term>", "Applied>", "Version", "Note"];
     let row = |controller: &&Controller| {
-        let if_reached = |number| units::count(Some(number).filter(|_| controller.role != "unreachable"));
+        let if_reached =
+            |number| units::count(Some(number).filter(|_| controller.role != ControllerRole::Unreachable.name()));
         html! {
             td { (controller.id) }
-            td { (state(if controller.role == "leader" && !view.status.led { "no quorum" } else { &controller.role })) }
+            @let is_leader = controller.role == ControllerRole::Leader.name();
+            td { (state(if is_leader && !view.status.led { "no quorum" } else { &controller.role })) }
             td { (controller.address) }
             td .number { (if_reached(controller.term)) }
             td .number { (if_reached(controller.applied)) }

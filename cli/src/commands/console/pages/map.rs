@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::states::PartitionState;
 use maud::{Markup, html};
 use proto::v1::Assignment;
 
@@ -68,9 +69,9 @@ fn cell(view: View<'_>, cell: &Assignment) -> Markup {
 
 /// The state of a partition, unless it is being copied. One that is assigned has a reason while its worker is not heard.
 fn unusual(cell: &Assignment) -> Option<&str> {
-    match cell.state.as_str() {
-        "assigned" => cell.reason.as_ref().map(|_| "waiting"),
-        state => Some(shown_state(state, cell.switched)),
+    match PartitionState::parse(&cell.state) {
+        Some(PartitionState::Assigned) => cell.reason.as_ref().map(|_| PartitionState::Waiting.name()),
+        _ => Some(shown_state(&cell.state, cell.switched)),
     }
 }
 

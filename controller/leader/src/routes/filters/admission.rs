@@ -8,6 +8,7 @@ use common::config::RouteConfig;
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::plural::{counted, grouped, listed};
 use common::reason::Side;
+use common::states::PlanAction;
 use kafka_core::error::Error;
 use kafka_core::properties::registry;
 use kafka_registry::topics_with_key_subjects;
@@ -77,7 +78,8 @@ pub async fn try_filter(checker: &Checker, sampler: Option<Sampler>, topics: BTr
     match samples {
         Ok(samples) => {
             let route: FilterCounts = samples.values().map(|sample| sample.counts).sum();
-            trial.summary = summary(&samples, route).map(|detail| Change { topics: None, action: "filter", detail });
+            trial.summary =
+                summary(&samples, route).map(|detail| Change { topics: None, action: PlanAction::Filter, detail });
             trial.conditions.extend(samples.iter().filter_map(|(topic, sample)| judge(topic, sample, route)));
         }
         Err(error) => {

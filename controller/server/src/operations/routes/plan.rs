@@ -133,7 +133,7 @@ async fn speed_advice(server: &Server, view: RouteView, topics: Vec<TopicName>) 
 fn rows(Planned { changes, conditions, topics }: Planned) -> Vec<v1::TopicChange> {
     let row = |Change { topics, action, detail }| {
         let (topic, target_topic) = topics.map(|(topic, target)| (topic.into(), target.into())).unwrap_or_default();
-        v1::TopicChange { topic, target_topic, action: action.to_owned(), detail, code: String::new() }
+        v1::TopicChange { topic, target_topic, action: action.to_string(), detail, code: String::new() }
     };
     let mut rows = Vec::from_iter(changes.into_iter().map(row));
     for row in conditions.iter().flat_map(Condition::plan_rows) {

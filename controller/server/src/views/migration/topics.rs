@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use common::clock::now_ms;
 use common::ids::{RouteName, TopicName};
 use common::lag::Lag;
-use common::states::{CopyDirection, WriteState};
+use common::states::{CopyDirection, PartitionState, WriteState};
 use leader::LeaderHandle;
 use leader::observed::writes::Writes;
 use leader::routes::stranded::Report;
@@ -15,7 +15,7 @@ use model::state_topics::is_repartition;
 use model::table::{ConfigBaseline, HandedTopic, Route, State};
 use proto::v1;
 
-use crate::views::partitions::{Observed, PartitionState};
+use crate::views::partitions::Observed;
 
 /// How long a topic counts as written after its last record.
 const ACTIVE_MS: i64 = 30_000;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::config::RouteConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
+use common::states::PlanAction;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::reader::{IsolationLevel, ReadClusters};
 use kafka_core::error::Error;
@@ -110,10 +111,10 @@ impl Forecast {
 
     /// Corrects the changes of a plan, and adds its conditions.
     pub fn add_to_plan(self, changes: &mut [Change], conditions: &mut Vec<Condition>) {
-        for change in changes.iter_mut().filter(|change| change.action == "copy") {
+        for change in changes.iter_mut().filter(|change| change.action == PlanAction::Copy) {
             let Some((topic, _)) = &change.topics else { continue };
             if let Some(reason) = self.waiting.get(topic) {
-                change.action = "wait";
+                change.action = PlanAction::Wait;
                 change.detail.clone_from(reason);
             }
             match self.copies.get(topic) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted, listed};
+use common::states::PlanAction;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka_core::error::{Error, ErrorKind};
@@ -62,7 +63,7 @@ impl Markers {
     pub fn add_to_plan(&self, changes: &mut Vec<Change>, conditions: &mut Vec<Condition>) {
         if self.support.as_ref().is_err_and(|error| error.kind == ErrorKind::Unsupported) {
             // No permission helps, and no topic gets markers.
-            for change in changes.iter_mut().filter(|change| change.action == "needs") {
+            for change in changes.iter_mut().filter(|change| change.action == PlanAction::Needs) {
                 change.detail = "identical offsets need Read and Delete on the target topics".to_owned();
             }
         } else if let Ok(topics) = &self.topics {
@@ -168,7 +169,7 @@ fn add_topics(reports: &[MarkerReport], changes: &mut Vec<Change>, conditions: &
         let topics = Some((report.subject.topic.clone(), report.subject.target.clone()));
         if let Some(detail) = report.reason_to_wait() {
             waiting.insert(report.subject.topic.clone());
-            changes.push(Change { topics, action: "wait", detail });
+            changes.push(Change { topics, action: PlanAction::Wait, detail });
         }
         if let Some(markers) = report.markers() {
             let detail = format!("the target gets {markers}: {EFFECTS}");
@@ -176,7 +177,7 @@ fn add_topics(reports: &[MarkerReport], changes: &mut Vec<Change>, conditions: &
         }
     }
     let waits = |change: &Change| change.topics.as_ref().is_some_and(|(topic, _)| waiting.contains(topic));
-    changes.retain(|change| change.action != "copy" || !waits(change));
+    changes.retain(|change| change.action != PlanAction::Copy || !waits(change));
 }
 
 fn with_markers(reports: &[MarkerReport]) -> BTreeSet<String> {

@@ -7,6 +7,7 @@ use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
+use common::states::PlanAction;
 use kafka_core::batch::MARKER_BYTES;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
 use kafka_core::error::Error;
@@ -21,7 +22,7 @@ const FILLERS_PER_SECOND: u64 = 3_500_000;
 const MARKERS_PER_SECOND: u64 = 30_000;
 
 /// Rows about a topic: an action and its detail.
-pub(crate) type Rows = BTreeMap<TopicName, Vec<(&'static str, String)>>;
+pub(crate) type Rows = BTreeMap<TopicName, Vec<(PlanAction, String)>>;
 
 /// The offsets of one topic, summed over its partitions.
 #[derive(Default)]
@@ -111,26 +112,34 @@ pub(crate) fn rows(
 }
 
 impl Sums {
-    fn rows(self, is_compacted: bool, deletes: bool) -> Vec<(&'static str, String)> {
+    fn rows(self, is_compacted: bool, deletes: bool) -> Vec<(PlanAction, String)> {
         let (fillers, markers) = if deletes { (self.empty, self.others) } else { (0, self.empty + self.others) };
         let fill = |count: u64, what: &str, rate: u64| {
-            (count > 0)
-                .then(|| ("fill", format!("{} {what}: about {}", counted(count, "offset"), time(count.div_ceil(rate)))))
+            (count > 0).then(|| {
+                (PlanAction::Fill, format!("{} {what}: about {}", counted(count, "offset"), time(count.div_ceil(rate))))
+            })
         };
         let fill_with_markers = |count: u64, what: &str| {
             let bytes = count.saturating_mul(MARKER_BYTES);
             fill(count, &format!("{what}, with markers of {bytes} bytes"), MARKERS_PER_SECOND)
         };
         let ahead = self.ahead.map(|(partition, end, next)| {
-            ("differs", format!("partition {partition} ends at offset {end} at the target, and the source continues at {next}: its offsets cannot be identical"))
+            let detail = format!(
+                "partition {partition} ends at offset {end} at the target, and the source continues at {next}: its \
+                 offsets cannot be identical"
+            );
+            (PlanAction::Differs, detail)
         });
         let displaced = self.displaced.map(|partition| {
-            ("differs", format!("partition {partition} has records with other offsets at the target: only later ones can be identical"))
+            let detail = format!(
+                "partition {partition} has records with other offsets at the target: only later ones can be identical"
+            );
+            (PlanAction::Differs, detail)
         });
         let compared = self.is_compared.then(|| {
             let detail = "the target has records: copying continues behind them if they equal those of the source, and \
                           otherwise the offsets cannot be identical";
-            ("compare", detail.to_owned())
+            (PlanAction::Compare, detail.to_owned())
         });
         let rows = [
             fill(fillers, "before the first records, with records that are deleted again", FILLERS_PER_SECOND),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
+use common::states::PlanAction;
 use kafka_core::client::admin::{ClusterAdmin, TopicConfigs, TopicDescription};
 use kafka_core::error::Error;
 use model::condition::{Code, Condition};
@@ -35,7 +36,7 @@ pub(crate) struct Candidate<'a> {
 #[derive(Default)]
 pub(crate) struct Forecast {
     /// Actions with their details, by source topic.
-    pub rows: BTreeMap<TopicName, Vec<(&'static str, String)>>,
+    pub rows: BTreeMap<TopicName, Vec<(PlanAction, String)>>,
     pub conditions: Vec<Condition>,
 }
 
@@ -87,7 +88,7 @@ impl Forecast {
                 }
                 Err(error) => {
                     let detail = format!("{}, with unknown settings: {error}", counted(new.partitions, "partition"));
-                    self.add_row(&new.topic, "create", detail);
+                    self.add_row(&new.topic, PlanAction::Create, detail);
                 }
             }
         }
@@ -112,7 +113,7 @@ impl Forecast {
             let mut parts = vec![counted(new.partitions, "partition")];
             parts.extend(factor.map(|factor| format!("replication factor {factor}")));
             parts.push(listed(&selection.configs()));
-            self.add_row(topic, "create", parts.join(", "));
+            self.add_row(topic, PlanAction::Create, parts.join(", "));
         }
         Ok(())
     }
@@ -155,11 +156,11 @@ impl Forecast {
                 compared.insert(topic);
             } else {
                 // The condition of a running route stays, because the target may have refused this.
-                self.add_row(topic, "widen", listed(&widening));
+                self.add_row(topic, PlanAction::Widen, listed(&widening));
             }
             let differences = Vec::from_iter(then.harmless_differences().iter().map(|key| both_values(then, key)));
             if !differences.is_empty() {
-                self.add_row(topic, "differs", differences.join("; "));
+                self.add_row(topic, PlanAction::Differs, differences.join("; "));
             }
             let replicas = Replicas::of(one.source, description);
             self.conditions.extend(one.reporter.conditions(then, replicas, &BTreeMap::new()));
@@ -167,7 +168,7 @@ impl Forecast {
         self.conditions.extend(cleared(&compared));
     }
 
-    fn add_row(&mut self, topic: &TopicName, action: &'static str, detail: String) {
+    fn add_row(&mut self, topic: &TopicName, action: PlanAction, detail: String) {
         self.rows.entry(topic.clone()).or_default().push((action, detail));
     }
 }

@@ -11,6 +11,7 @@ use common::config::RouteConfig;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::{Reason, Side};
+use common::states::PlanAction;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::Error;
 use model::condition::{Code, Condition};
@@ -75,13 +76,13 @@ impl Preview {
             matches!(at_target[target], Ok(Some(_))) && !tool_state::is_being_created(view, topic)
         });
         let actions = actions(view, (&at_source, &at_target));
-        let wait = |reason: &Reason| Some(("wait", reason.to_string()));
+        let wait = |reason: &Reason| Some((PlanAction::Wait, reason.to_string()));
         let mut candidates = Vec::new();
         let mut action = |topic: &TopicName| {
             let (topic, name) = topics.get_key_value(topic)?;
             let (source, target) = match (&at_source[topic], &at_target[name]) {
                 _ if misnamed.contains_key(topic) => return wait(&misnamed[topic]),
-                (Err(error), _) | (_, Err(error)) => return Some(("wait", error.to_string())),
+                (Err(error), _) | (_, Err(error)) => return Some((PlanAction::Wait, error.to_string())),
                 (Ok(None), _) => return Some(of_missing(actions.get(topic))),
                 (Ok(Some(source)), Ok(target)) => (source, target.as_ref()),
             };
@@ -111,9 +112,9 @@ impl Preview {
                 candidates.push(Candidate { reporter, source, target, peers: peers.unwrap_or_default() });
             }
             match decision {
-                Decision::Grow => Some(("grow", partitions)),
+                Decision::Grow => Some((PlanAction::Grow, partitions)),
                 Decision::Wait(reason) | Decision::Copy { beyond: Some(reason), .. } => wait(&reason),
-                Decision::Copy { .. } if known.is_none() => Some(("copy", partitions)),
+                Decision::Copy { .. } if known.is_none() => Some((PlanAction::Copy, partitions)),
                 Decision::Create | Decision::Copy { .. } => None,
             }
         };
@@ -125,7 +126,7 @@ impl Preview {
         let changes = all.into_iter().flat_map(|(topic, name)| {
             let change = match decided.remove(topic) {
                 Some(change) => change,
-                None => Some(("remove", "no pattern matches it; the target topic remains".to_owned())),
+                None => Some((PlanAction::Remove, "no pattern matches it; the target topic remains".to_owned())),
             };
             if let (Some(Ok(Some(source))), Some(Ok(Some(target)))) = (at_source.get(topic), at_target.get(name))
                 && target.partitions > source.partitions
@@ -139,7 +140,8 @@ impl Preview {
             let rows = change.into_iter().chain(of_settings).chain(costs.remove(topic).unwrap_or_default());
             rows.map(|(action, detail)| Change { topics: Some((topic.clone(), name.clone())), action, detail })
         });
-        let needs = keeps_offsets.then(|| Change { topics: None, action: "needs", detail: fill_cost::needs(view) });
+        let needs =
+            keeps_offsets.then(|| Change { topics: None, action: PlanAction::Needs, detail: fill_cost::needs(view) });
         let changes = changes.chain(needs).collect();
         let mut conditions = forecast.conditions;
         conditions.extend(left_out.iter().map(|left_out| left_out.condition(view, false)));
@@ -147,13 +149,13 @@ impl Preview {
     }
 }
 
-fn of_missing(action: Option<&Action<'_>>) -> (&'static str, String) {
+fn of_missing(action: Option<&Action<'_>>) -> (PlanAction, String) {
     let later = "after the grace period, because the source topic was deleted".to_owned();
     match action {
-        None => ("wait", Reason::TopicMissing { side: Side::Source }.to_string()),
-        Some(Action::Wait(why)) => ("wait", format!("the target topic is not deleted: {why}")),
-        Some(Action::Forget) => ("remove", later),
-        Some(Action::Delete(_)) => ("delete", later),
+        None => (PlanAction::Wait, Reason::TopicMissing { side: Side::Source }.to_string()),
+        Some(Action::Wait(why)) => (PlanAction::Wait, format!("the target topic is not deleted: {why}")),
+        Some(Action::Forget) => (PlanAction::Remove, later),
+        Some(Action::Delete(_)) => (PlanAction::Delete, later),
     }
 }
 
