@@ -214,7 +214,8 @@ impl Client {
 
     /// Prints once that the command waits for a leader.
     fn report_wait(&self) {
-        if !self.is_wait_told.replace(true) {
+        if !self.is_wait_told.get() {
+            self.is_wait_told.set(true);
             output::note(format!("waiting for a controller that leads (at most {:?})", self.timeout));
         }
     }

@@ -214,7 +214,8 @@ async fn follow(fleet: Fleet, mut cursor: Cursor) -> Result<(), Failure> {
             Ok(StreamEnd::Whole | StreamEnd::Broken(_)) => (began, waits) = (true, false),
             // The stream continues under the next leader, and no event is missed.
             Err(failure) if began && failure.exit == Exit::NoController => {
-                if !std::mem::replace(&mut waits, true) {
+                if !waits {
+                    waits = true;
                     output::failure("waiting for a leader", &failure);
                 }
             }

@@ -298,7 +298,7 @@ async fn check_room(
     let mut short = Vec::new();
     for (topic, count) in topics {
         let Some(target_count) = has.get(topic).filter(|target_count| *target_count < count) else { continue };
-        if !(config.settings.manage_topics && was_mirrored(target, topic, stored).await?) {
+        if !(config.settings.manage_topics && detect_earlier_mirror(target, topic, stored).await?) {
             short.push((topic, count, target_count));
         }
     }
@@ -325,7 +325,7 @@ async fn check_room(
 }
 
 /// Whether a mirror committed offsets for exactly this target topic.
-async fn was_mirrored(
+async fn detect_earlier_mirror(
     target: &Cluster,
     topic: &TopicName,
     stored: &BTreeMap<TopicPartition, GroupOffset>,

@@ -124,13 +124,13 @@ impl Registry {
         self.transport.set_background(is_background);
     }
 
-    pub(super) fn has_contexts(&self) -> Result<bool, Error> {
+    pub(super) fn detect_contexts(&self) -> Result<bool, Error> {
         Ok(self.get_if_supported::<Vec<String>>("/contexts")?.is_some())
     }
 
     /// A registry without contexts takes their names for parts of subjects, and mixes the ids.
     pub(super) fn check_context(&self) -> Result<(), Error> {
-        if self.context_prefix.is_empty() || self.has_contexts()? {
+        if self.context_prefix.is_empty() || self.detect_contexts()? {
             return Ok(());
         }
         let text =

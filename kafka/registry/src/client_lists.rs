@@ -38,7 +38,7 @@ impl Registry {
     }
 
     /// Soft-deleted ones count.
-    pub(super) fn has_versions(&self, subject: &str) -> Result<bool, Error> {
+    pub(super) fn detect_versions(&self, subject: &str) -> Result<bool, Error> {
         Ok(!self.list_versions(subject, true, |found| !found.is_empty())?.items.is_empty())
     }
 

@@ -44,13 +44,13 @@ impl Registry {
     }
 
     /// Whether the registry refuses even to look for this schema. Writes nothing.
-    pub(super) fn is_invalid(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
+    pub(super) fn detect_invalid_schema(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
         let response = self.send("POST", &format!("/subjects/{}", self.encoded(subject)), Some(json!(schema)))?;
         Ok(response.is_refusal() && !response.is_absence())
     }
 
     /// Whether the registry says that this schema cannot follow the latest version. Writes nothing.
-    pub(super) fn is_incompatible(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
+    pub(super) fn detect_incompatibility(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
         let path = format!("/compatibility/subjects/{}/versions/latest", self.encoded(subject));
         match self.decode::<Compatibility>(&self.send("POST", &path, Some(json!(schema)))?) {
             Err(error) if is_outage(&error) => Err(error),

@@ -74,7 +74,7 @@ impl Replication<'_> {
         let outcome = self.write(subject, version, schema);
         let ends_import = if is_shared {
             // Also after an earlier writer that did not get this far.
-            was_writable || modes::has_own_import_mode(&registries.target, &subject.target)?
+            was_writable || modes::detect_own_import_mode(&registries.target, &subject.target)?
         } else {
             was_writable && !(matches!(outcome, Ok(Outcome::Present(_))) && (self.may_write)())
         };

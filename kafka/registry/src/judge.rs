@@ -106,7 +106,7 @@ impl Judge {
     /// # Errors
     /// If a request fails. A comparison then repeats it.
     pub fn prefetch(&mut self, side: Side, id: SchemaId) -> Result<(), Error> {
-        if self.is_schemaless || self.ignores(id) || !self.is_declared(id)? {
+        if self.is_schemaless || self.ignores(id) || !self.detect_declaration(id)? {
             return Ok(());
         }
         if let Some(schema) = self.schema_now(side, id)?
@@ -126,7 +126,7 @@ impl Judge {
         let may_be_id =
             matches!(id, SchemaId::Number(number) if number <= KEPT_KEY_ID_MAX) && (is_named || !may_be_integer);
         let is_exempt = self.is_schemaless || self.ignores(id);
-        if !may_be_id || is_exempt || self.possible_key_ids.contains_key(&id) || self.has_subject()? {
+        if !may_be_id || is_exempt || self.possible_key_ids.contains_key(&id) || self.detect_subject()? {
             return Ok(());
         }
         let false_ids_max = if is_named { LOOKUPS_MAX } else { FALSE_IDS_MAX };
@@ -195,7 +195,7 @@ impl Judge {
         if let Some(known) = self.source_ids.get(&id) {
             return Ok(known.and_then(accept));
         }
-        if self.ignores(id) || !self.may_look_up(id)? {
+        if self.ignores(id) || !self.admit_lookup(id)? {
             return Ok(None);
         }
         let mut found = self.prefetched.source.get(&id).map(|known| (*known, Evidence::Certain));
@@ -215,7 +215,7 @@ impl Judge {
             return Ok(*known);
         }
         let is_at_source = self.source_ids.get(&id).is_some_and(Option::is_some);
-        if !is_at_source && !self.may_look_up(id)? {
+        if !is_at_source && !self.admit_lookup(id)? {
             return Ok(None);
         }
         let found = self.fingerprint(Side::Target, id)?;
@@ -224,11 +224,12 @@ impl Judge {
         Ok(found)
     }
 
-    fn may_look_up(&mut self, id: SchemaId) -> Result<bool, Error> {
+    /// Decides whether an id is looked up, and notes if only the limit on false ids prevents that.
+    fn admit_lookup(&mut self, id: SchemaId) -> Result<bool, Error> {
         if self.is_schemaless || id == SchemaId::ApicurioHeader {
             return Ok(false);
         }
-        if self.is_declared(id)? {
+        if self.detect_declaration(id)? {
             return Ok(true);
         }
         if self.is_kept_key() {
@@ -239,19 +240,19 @@ impl Judge {
     }
 
     /// Whether the field has schemas, whatever the subject of this id is. Only a serializer writes a GUID.
-    fn is_declared(&self, id: SchemaId) -> Result<bool, Error> {
+    fn detect_declaration(&self, id: SchemaId) -> Result<bool, Error> {
         let SchemaId::Number(number) = id else { return Ok(true) };
         if self.is_kept_key() {
-            return Ok(number <= KEPT_KEY_ID_MAX && self.has_subject()?);
+            return Ok(number <= KEPT_KEY_ID_MAX && self.detect_subject()?);
         }
-        Ok(self.registries.schema_topics.matches(self.topics.source.as_str()) || self.has_subject()?)
+        Ok(self.registries.schema_topics.matches(self.topics.source.as_str()) || self.detect_subject()?)
     }
 
     fn is_kept_key(&self) -> bool {
         self.field == Field::Key && !self.registries.options.translate_keys
     }
 
-    fn has_subject(&self) -> Result<bool, Error> {
+    fn detect_subject(&self) -> Result<bool, Error> {
         if let Some(known) = self.has_subject.get() {
             return Ok(*known);
         }
@@ -259,7 +260,7 @@ impl Judge {
         let subject = self.subject(Side::Source);
         let field = self.field.to_string();
         // The request for the latest version also searches other contexts. Both follow an alias.
-        let has_subject = source.has_versions(&subject)?
+        let has_subject = source.detect_versions(&subject)?
             || if_available(source.latest(&subject))?.is_some()
             || if_available(source.associations(self.topics.source.as_str()))?.iter().any(|it| it.field == field);
         Ok(*self.has_subject.get_or_init(|| has_subject))
@@ -267,7 +268,7 @@ impl Judge {
 
     fn evidence(&self, id: SchemaId, schema: &Schema) -> Result<Evidence, Error> {
         // If the subject changes the response, it exists in another context.
-        if self.is_declared(id)? || self.registries.source.schema(id, None)?.as_ref() != Some(schema) {
+        if self.detect_declaration(id)? || self.registries.source.schema(id, None)?.as_ref() != Some(schema) {
             return Ok(Evidence::Certain);
         }
         let Registries { options, patterns, .. } = &*self.registries;
@@ -312,7 +313,7 @@ impl Judge {
         self.check_limits(0)?;
         let found = self.registry(side).schema(id, Some(&self.subject(side)))?;
         // In a named context, consumers of a topic without a subject must be given its name strategy.
-        if found.is_none() && !self.registries.options.schema_context.is_empty() && !self.has_subject()? {
+        if found.is_none() && !self.registries.options.schema_context.is_empty() && !self.detect_subject()? {
             return self.registry(side).schema(id, None);
         }
         Ok(found)

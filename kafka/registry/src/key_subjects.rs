@@ -30,7 +30,7 @@ pub fn topics_with_key_subjects(
         let name = subject_of(topic, Field::Key);
         let has_subject = list.has_subject(topic, Field::Key)
             || listing.aliases.contains(&name)
-            || (may_be_unlisted && source.has_versions(&name)?);
+            || (may_be_unlisted && source.detect_versions(&name)?);
         Ok(has_subject.then(|| topic.clone()))
     });
     results.into_iter().filter_map(Result::transpose).collect()

@@ -27,7 +27,7 @@ impl Listing {
             },
             Err(error) if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::InvalidConfig) => Self::default(),
             // Aliases were introduced after contexts.
-            Err(_) if source.has_contexts() == Ok(false) => Self::default(),
+            Err(_) if source.detect_contexts() == Ok(false) => Self::default(),
             Err(error) => Self { aliases: self.aliases.clone(), doubt: Some(error), ..Self::default() },
         }
     }

@@ -93,7 +93,7 @@ impl Locator<'_, '_> {
             return Ok(self.found(&own_subject, version, false));
         }
 
-        let has_versions = source.has_versions(&own_subject)?;
+        let has_versions = source.detect_versions(&own_subject)?;
         let associated = self.associated_subjects()?;
         let has_own_subject = has_versions || associated.iter().any(|it| ForeignSubject::parse(it).is_none());
         if !bug::is(Bug::BareSchemaId) {
@@ -231,7 +231,7 @@ impl Locator<'_, '_> {
             return Ok(false);
         }
         Ok(!self.used.is_beside_key_id
-            || self.replication.registries.source.has_versions(&subject_of(topic, Field::Key))?)
+            || self.replication.registries.source.detect_versions(&subject_of(topic, Field::Key))?)
     }
 
     fn unknown_id(&self, has_own_subject: bool) -> Location {

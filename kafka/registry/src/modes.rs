@@ -45,7 +45,7 @@ pub fn check_import(registries: &Registries) -> Result<(), Error> {
 pub fn try_import(registries: &Registries, report: &Report) -> Result<(), Error> {
     let target = &registries.target;
     if let Some(subject) = report.first_pending_subject() {
-        let is_prepared = is_importing(target, subject)? || required_default_mode(target)? != READWRITE;
+        let is_prepared = detect_import_mode(target, subject)? || required_default_mode(target)? != READWRITE;
         if is_prepared {
             // An operator has set the modes, so the registry has them.
             return Ok(());
@@ -53,7 +53,7 @@ pub fn try_import(registries: &Registries, report: &Report) -> Result<(), Error>
     }
     // Another trial would end the mode before this one has seen it.
     let _guard = registries.write_lock.lock();
-    if begin_import(target, SCRATCH_SUBJECT)? || has_own_import_mode(target, SCRATCH_SUBJECT)? {
+    if begin_import(target, SCRATCH_SUBJECT)? || detect_own_import_mode(target, SCRATCH_SUBJECT)? {
         end_import(target, SCRATCH_SUBJECT)?;
     }
     Ok(())
@@ -66,7 +66,7 @@ pub fn try_import(registries: &Registries, report: &Report) -> Result<(), Error>
 pub fn foresee_import(registries: &Registries, report: &Report) -> Result<(), Error> {
     let target = &registries.target;
     let subject = report.first_pending_subject().unwrap_or(SCRATCH_SUBJECT);
-    if is_importing(target, subject)? || target.import_support()? != ImportSupport::Absent {
+    if detect_import_mode(target, subject)? || target.import_support()? != ImportSupport::Absent {
         Ok(())
     } else {
         Err(no_import_mode(target))
@@ -155,7 +155,7 @@ pub fn shared_subjects(
 pub fn end_left_imports(registries: &Registries, subjects: &[String]) -> Result<(), Error> {
     let target = &registries.target;
     let end =
-        |subject: &String| if has_own_import_mode(target, subject)? { end_import(target, subject) } else { Ok(()) };
+        |subject: &String| if detect_own_import_mode(target, subject)? { end_import(target, subject) } else { Ok(()) };
     threads::map(subjects, end).into_iter().collect()
 }
 
@@ -173,7 +173,7 @@ pub fn end_referenced_imports(
     let subjects = Vec::from_iter(target.subjects()?.names.into_iter().filter(|it| !belongs_to(it, importing)));
     let mut locked = BTreeSet::new();
     for found in
-        threads::map(&subjects, |it| has_own_import_mode(target, it).map(|is_locked| is_locked.then(|| it.clone())))
+        threads::map(&subjects, |it| detect_own_import_mode(target, it).map(|is_locked| is_locked.then(|| it.clone())))
     {
         match found {
             // The route cannot have set that mode either.
@@ -183,9 +183,8 @@ pub fn end_referenced_imports(
     }
     let mut seen = BTreeSet::from_iter(subjects.into_iter().filter(|subject| belongs_to(subject, topics)));
     let mut unread = seen.clone();
-    while !locked.is_empty()
-        && let Some(subject) = unread.pop_first()
-    {
+    while !locked.is_empty() {
+        let Some(subject) = unread.pop_first() else { break };
         if locked.remove(&subject) {
             end_import(target, &subject)?;
         }
@@ -212,7 +211,7 @@ fn belongs_to(subject: &str, topics: &BTreeSet<TopicName>) -> bool {
 /// Returns whether it has changed the mode. The error is `Unsupported` if the target refuses that.
 pub(super) fn begin_import(target: &Registry, subject: &str) -> Result<bool, Error> {
     target.check_context()?;
-    if is_importing(target, subject)? {
+    if detect_import_mode(target, subject)? {
         return Ok(false);
     }
     let error = match set_and_confirm(target, subject, IMPORT) {
@@ -251,7 +250,7 @@ fn set_and_confirm(target: &Registry, subject: &str, mode: &str) -> Result<bool,
 }
 
 /// The error is `Unsupported` if the subject is read-only.
-fn is_importing(target: &Registry, subject: &str) -> Result<bool, Error> {
+fn detect_import_mode(target: &Registry, subject: &str) -> Result<bool, Error> {
     match effective_mode(target, subject)?.as_str() {
         IMPORT => Ok(true),
         READWRITE => Ok(false),
@@ -275,7 +274,7 @@ fn if_visible<T>(mode: Result<T, Error>) -> Result<Option<T>, Error> {
     }
 }
 
-pub(super) fn has_own_import_mode(target: &Registry, subject: &str) -> Result<bool, Error> {
+pub(super) fn detect_own_import_mode(target: &Registry, subject: &str) -> Result<bool, Error> {
     Ok(target.mode(subject)?.as_deref() == Some(IMPORT))
 }
 

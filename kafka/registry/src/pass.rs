@@ -96,6 +96,14 @@ struct Job<'a> {
     reason: Reason,
 }
 
+/// Whether the result of the previous pass still holds for a subject.
+enum Freshness {
+    Stale,
+    Current,
+    /// It holds if the latest version at the source is the same, which only a request tells.
+    Unknown,
+}
+
 impl Job<'_> {
     /// `None` if several topics may use the subject.
     fn own_topics(&self) -> Option<&TopicPair> {
@@ -159,20 +167,34 @@ impl<'a> Pass<'a> {
         let shared_subjects = BTreeSet::from_iter(of_other_topics.map(|job| job.subject.source.clone()));
         let changed_aliases = &report.listing.aliases ^ &self.previous.listing.aliases;
         let rotation = &self.rotation(true) | &self.rotation(false);
-        let may_skip = |job: &Job<'_>, known: &SubjectReport| {
+        let freshness = |job: &Job<'_>, known: &SubjectReport| {
             let name = &job.subject.source;
             let is_due = self.is_full || self.is_switching(job) || rotation.contains(&job.subject);
             if is_due || !known.is_settled() || changed_aliases.contains(name) {
-                return false;
+                return Freshness::Stale;
             }
             if job.reason == Reason::Unlisted {
-                return !known.has_versions;
+                return if known.has_versions { Freshness::Stale } else { Freshness::Current };
             }
             let is_missing = at_target.is_complete && !at_target.names.contains(&job.subject.target);
             let is_listed_unchanged = known.latest.is_some() && latest.get(name) == known.latest.as_ref();
-            !is_missing
-                && defaults == self.previous.defaults
-                && (is_listed_unchanged || source.latest(name) == Ok(known.latest))
+            if is_missing || defaults != self.previous.defaults {
+                Freshness::Stale
+            } else if is_listed_unchanged {
+                Freshness::Current
+            } else {
+                Freshness::Unknown
+            }
+        };
+        let run_job = |job: &Job<'_>| {
+            self.check_cancelled()?;
+            let Some(known) = self.previous.subjects.get(&job.subject) else { return self.sync(job, &defaults) };
+            let is_current = match freshness(job, known) {
+                Freshness::Stale => false,
+                Freshness::Current => true,
+                Freshness::Unknown => source.latest(&job.subject.source) == Ok(known.latest),
+            };
+            if is_current { Ok(known.clone()) } else { self.sync(job, &defaults) }
         };
         let mut seen = BTreeSet::from_iter(jobs.iter().map(|job| job.subject.clone()));
         let outage = OnceLock::new();
@@ -183,11 +205,7 @@ impl<'a> Pass<'a> {
                 if outage.get().is_some() {
                     return None;
                 }
-                let result = self.check_cancelled().and_then(|()| match self.previous.subjects.get(&job.subject) {
-                    Some(known) if may_skip(job, known) => Ok(known.clone()),
-                    _ => self.sync(job, &defaults),
-                });
-                match result {
+                match run_job(job) {
                     Ok(found) => Some((job.clone(), found)),
                     Err(error) => {
                         outage.get_or_init(|| error);
@@ -197,11 +215,10 @@ impl<'a> Pass<'a> {
             });
             let mut results = Vec::from_iter(results.into_iter().flatten());
             results.sort_by_key(|(job, _)| (!job.writes, job.topics));
-            jobs = next_jobs(&results);
-            jobs.retain(|job| seen.insert(job.subject.clone()));
+            jobs = claim_subjects(next_jobs(&results), &mut seen);
             if jobs.is_empty() {
                 // They come last, so that a subject that applications are known to use is compared as such.
-                jobs.extend(key_jobs.drain(..).filter(|job| seen.insert(job.subject.clone())));
+                jobs = claim_subjects(std::mem::take(&mut key_jobs), &mut seen);
             }
             report.subjects.extend(results.into_iter().map(|(job, found)| (job.subject, found)));
             if seen.len() > SUBJECTS_MAX {
@@ -406,6 +423,17 @@ impl<'a> Pass<'a> {
         }
         Ok(())
     }
+}
+
+/// Adds the subjects of the jobs to `seen`, and returns the first job of each new one.
+fn claim_subjects<'a>(jobs: Vec<Job<'a>>, seen: &mut BTreeSet<SubjectPair>) -> Vec<Job<'a>> {
+    let mut claimed = Vec::new();
+    for job in jobs {
+        if seen.insert(job.subject.clone()) {
+            claimed.push(job);
+        }
+    }
+    claimed
 }
 
 /// The subjects to which these lead, those that applications use first.

@@ -41,7 +41,7 @@ impl Replication<'_> {
         if !has_only_metadata || history.iter().any(|copy| copy.schema.has_metadata()) {
             return self.register_any_layout(subject, version, schema);
         }
-        if history.is_empty() || !self.registries.target.is_invalid(&subject.target, &schema)? {
+        if history.is_empty() || !self.registries.target.detect_invalid_schema(&subject.target, &schema)? {
             let outcome = self.register_any_layout(subject, version, schema.clone())?;
             if !matches!(outcome, Outcome::Refused(_)) {
                 return Ok(outcome);
@@ -96,9 +96,9 @@ impl Replication<'_> {
                 Registration::Incompatible(why) => incompatibility = why,
             }
         }
-        let cause = if self.may_be_reprint(subject, schema)? {
+        let cause = if self.detect_possible_reprint(subject, schema)? {
             "; the source's registry rewrites texts, so this form can make the target refuse producers".to_owned()
-        } else if self.is_replica(subject)? {
+        } else if self.detect_replica(subject)? {
             String::new()
         } else {
             format!("; {IF_ERASED}")
@@ -121,7 +121,7 @@ impl Replication<'_> {
     ) -> Result<Outcome, Error> {
         let key = (subject.source.clone(), version.number);
         let was_sent = self.registries.sent_repeats.lock().contains(&key);
-        if was_sent || !self.is_repetition_due(subject, version, &copy)? {
+        if was_sent || !self.detect_due_repetition(subject, version, &copy)? {
             return self.confirm(copy);
         }
         if !(self.may_write)() {
@@ -136,7 +136,12 @@ impl Replication<'_> {
         }
     }
 
-    fn is_repetition_due(&mut self, subject: &SubjectPair, version: &Version, copy: &Version) -> Result<bool, Error> {
+    fn detect_due_repetition(
+        &mut self,
+        subject: &SubjectPair,
+        version: &Version,
+        copy: &Version,
+    ) -> Result<bool, Error> {
         let histories = self.histories(subject)?;
         // A repetition differs only by its metadata, so it needs a registry that keeps it.
         let has_lost_metadata = version.schema.has_metadata() && !copy.schema.has_metadata();
@@ -160,8 +165,8 @@ impl Replication<'_> {
         let _write_guard = registries.write_lock.lock();
         let registration = register()?;
         if matches!(registration, Registration::Incompatible(_))
-            && self.is_replica(subject)?
-            && !self.may_be_reprint(subject, schema)?
+            && self.detect_replica(subject)?
+            && !self.detect_possible_reprint(subject, schema)?
         {
             return settings_sync::without_check(registries, subject, register);
         }

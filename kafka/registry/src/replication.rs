@@ -167,7 +167,7 @@ impl<'a> Replication<'a> {
         if meaning == version.meaning {
             return Ok(IdState::Same(found));
         }
-        if meaning.references != version.meaning.references && !self.has_same_references(version, &found)? {
+        if meaning.references != version.meaning.references && !self.match_references(version, &found)? {
             return Ok(IdState::Other);
         }
         Ok(if self.is_reprint(subject, version, &found)? { IdState::Same(found) } else { IdState::Other })
@@ -195,7 +195,7 @@ impl<'a> Replication<'a> {
     }
 
     /// Whether the references of `copy` have the ids of the original's references, and these ids mean the same.
-    fn has_same_references(&mut self, original: &Version, copy: &Schema) -> Result<bool, Error> {
+    fn match_references(&mut self, original: &Version, copy: &Schema) -> Result<bool, Error> {
         for ours in &original.schema.references {
             let Some(theirs) = copy.references.iter().find(|theirs| theirs.name == ours.name) else { return Ok(false) };
             let at_source = self.source.version(&ours.subject, ours.version)?;
@@ -227,7 +227,7 @@ impl<'a> Replication<'a> {
     }
 
     /// Whether the target's subject has only copies, so that its settings may follow the source.
-    pub fn is_replica(&mut self, subject: &SubjectPair) -> Result<bool, Error> {
+    pub fn detect_replica(&mut self, subject: &SubjectPair) -> Result<bool, Error> {
         let copy_id = |outcome: &Outcome| if let Outcome::Present(copy) = outcome { Some(copy.id) } else { None };
         let copy_ids = Vec::from_iter(self.outcomes.values().filter_map(copy_id));
         Ok(!self.histories(subject)?.has_own_versions(&copy_ids))

@@ -30,7 +30,7 @@ impl Replication<'_> {
             ..found.clone()
         };
         let mut names = Vec::from_iter(target.subjects_with(version.id)?.into_iter().take(SUBJECTS_PER_ID_MAX));
-        if !names.contains(&subject.target) && target.has_versions(&subject.target)? {
+        if !names.contains(&subject.target) && target.detect_versions(&subject.target)? {
             names.push(subject.target.clone());
         }
         for name in names {
@@ -83,7 +83,7 @@ impl Replication<'_> {
     }
 
     /// Whether the source may have changed this text, so that it is not what the target's applications will register.
-    pub(super) fn may_be_reprint(&mut self, subject: &SubjectPair, schema: &Schema) -> Result<bool, Error> {
+    pub(super) fn detect_possible_reprint(&mut self, subject: &SubjectPair, schema: &Schema) -> Result<bool, Error> {
         if self.source_reprints.iter().any(|((name, _), number)| *name == subject.source && number.is_some()) {
             return Ok(true);
         }
@@ -116,8 +116,8 @@ impl Replication<'_> {
     ) -> Result<bool, Error> {
         let Some(sent) = original.schema.with_restored_maps() else { return Ok(false) };
         let at_target = Schema { references: copy.schema.references.clone(), ..sent.clone() };
-        Ok(self.registries.target.is_incompatible(&subject.target, &at_target)?
-            && !self.registries.source.is_incompatible(&subject.source, &sent)?)
+        Ok(self.registries.target.detect_incompatibility(&subject.target, &at_target)?
+            && !self.registries.source.detect_incompatibility(&subject.source, &sent)?)
     }
 }
 

@@ -18,7 +18,7 @@ pub fn defaults(registries: &Registries) -> Result<Defaults, Error> {
     let mut source = registries.source.default_settings()?;
     let target = registries.target.default_settings()?;
     // Nobody has chosen this level, and Apicurio's own check could refuse what the source accepts.
-    if source.level() == Some(FACTORY_LEVEL) && target.level() == Some(NONE) && is_apicurio(&registries.target)? {
+    if source.level() == Some(FACTORY_LEVEL) && target.level() == Some(NONE) && detect_apicurio(&registries.target)? {
         source.0.remove(LEVEL);
     }
     Ok(Defaults { source, target })
@@ -34,7 +34,7 @@ pub fn read_target(target: &Registry, subject: &str, pair: &mut SettingsPair) ->
 /// Apicurio responds with NONE for a subject without a level.
 pub fn own(registry: &Registry, subject: &str) -> Result<Option<SubjectConfig>, Error> {
     let found = registry.settings(subject)?.unwrap_or_default();
-    let is_placeholder = found == only_level(NONE) && is_apicurio(registry)?;
+    let is_placeholder = found == only_level(NONE) && detect_apicurio(registry)?;
     Ok(if is_placeholder || found.0.is_empty() { None } else { Some(found) })
 }
 
@@ -125,7 +125,7 @@ pub fn without_check<T>(
 }
 
 /// It is recognised by its lack of modes.
-fn is_apicurio(registry: &Registry) -> Result<bool, Error> {
+fn detect_apicurio(registry: &Registry) -> Result<bool, Error> {
     match registry.default_mode() {
         Err(error) if error.kind == ErrorKind::ClusterDenied => Ok(false),
         result => Ok(result?.is_none()),

@@ -119,7 +119,7 @@ impl SubjectSync<'_> {
         let copies = self.replication.target.history(&self.subject.target)?;
         let copies = BTreeSet::from_iter(copies.iter().map(|copy| (copy.id, copy.number)));
         self.report.is_renumbered |= versions.iter().any(|version| !copies.contains(&(version.id, version.number)));
-        if !self.report.deletions.is_empty() && !self.replication.is_replica(self.subject)? {
+        if !self.report.deletions.is_empty() && !self.replication.detect_replica(self.subject)? {
             self.report.deletions.clear();
         }
         Ok(())
@@ -271,7 +271,7 @@ impl SubjectSync<'_> {
         }
         let needs_normalize = self.compare_key_order(&mut pair)?;
         let is_reverse = self.role == Role::Reverse;
-        let may_follow = self.mode() != Schemas::Check && !is_alias && self.replication.is_replica(subject)?;
+        let may_follow = self.mode() != Schemas::Check && !is_alias && self.replication.detect_replica(subject)?;
         let mut refusal = String::new();
         if may_follow && let Some(change) = pair.change(&self.report.agreed, is_reverse) {
             if !(self.replication.may_write)() {

@@ -175,11 +175,9 @@ impl<'a> Switch<'a> {
         let state = SwitchState::parse(&reply.state);
         confirm::warn_if_source_responds(&mut self.selected, &reply);
         let is_rolling = state == Some(SwitchState::Rolling);
-        if is_rolling
-            && reply.checks.is_empty()
-            && let Some(earlier) = self.reply.take()
-        {
+        if is_rolling && reply.checks.is_empty() {
             // The leader has forgotten them with the start.
+            let earlier = self.reply.take().unwrap_or_default();
             reply.checks = earlier.checks;
             reply.notes.extend(earlier.notes);
         }

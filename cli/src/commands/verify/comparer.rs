@@ -72,7 +72,7 @@ impl<'a> Comparer<'a> {
         let deleted = outcome.deleted.unwrap_or_default();
         if deleted.records > 0
             && self.since_ms.is_none()
-            && self.is_deletion_a_loss(partition, &job.settings, deleted).await?
+            && self.detect_lossy_deletion(partition, &job.settings, deleted).await?
         {
             outcome.lost = deleted.records;
         }
@@ -105,7 +105,7 @@ impl<'a> Comparer<'a> {
     }
 
     /// Two topics with the same retention delete a record at different times, which is no loss.
-    async fn is_deletion_a_loss(
+    async fn detect_lossy_deletion(
         &self,
         partition: &CopiedPartition,
         settings: &TopicSettings,

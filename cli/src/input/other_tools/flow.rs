@@ -89,8 +89,8 @@ impl Flow<'_> {
         (route, policy)
     }
 
-    /// The value of a setting that is `true` or `false`.
-    pub fn is_on(&self, keys: &mut Keys<'_>, name: &str) -> bool {
+    /// Takes a setting that is `true` or `false`.
+    pub fn take_bool(&self, keys: &mut Keys<'_>, name: &str) -> bool {
         let Some(entry) = keys.take(&(self.keys_of)(name)) else { return false };
         let value = entry.value.trim().to_lowercase();
         if value != "true" && value != "false" {
@@ -136,7 +136,7 @@ impl Flow<'_> {
     /// The groups to keep at the target, and those to exclude.
     fn groups(&self, keys: &mut Keys<'_>) -> (Vec<String>, Vec<String>) {
         const EXCLUDE: [&str; 2] = ["groups.exclude", "groups.blacklist"];
-        let is_on = self.is_on(keys, "sync.group.offsets.enabled");
+        let is_on = self.take_bool(keys, "sync.group.offsets.enabled");
         let groups = if is_on { self.patterns(keys, &["groups"], &[".*"]) } else { Vec::new() };
         if groups.is_empty() {
             for name in ["groups", EXCLUDE[0], EXCLUDE[1]] {
@@ -157,7 +157,7 @@ impl Flow<'_> {
 
     fn leaves_settings(&self, keys: &mut Keys<'_>) -> bool {
         const NAME: &str = "sync.topic.configs.enabled";
-        keys.peek(&(self.keys_of)(NAME)).is_some() && !self.is_on(keys, NAME)
+        keys.peek(&(self.keys_of)(NAME)).is_some() && !self.take_bool(keys, NAME)
     }
 
     fn starts_at_end(&self, keys: &mut Keys<'_>) -> bool {

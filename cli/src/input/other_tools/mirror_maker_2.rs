@@ -72,7 +72,7 @@ pub fn read(properties: &Properties) -> Option<MirrorMaker2> {
     for (source, target) in pairs.filter(|(source, target)| source != target) {
         let own = format!("{source}->{target}.");
         let flow = Flow { source, target, keys_of: &|name| keys_of(source, target, name) };
-        if !flow.is_on(&mut keys, "enabled") {
+        if !flow.take_bool(&mut keys, "enabled") {
             continue;
         }
         let (route, policy) = flow.route(&mut keys);

@@ -81,7 +81,7 @@ impl Chain<'_, '_> {
         if !list(&self.setting("predicates").unwrap_or_default()).contains(&predicate) {
             return Err(format!("predicates does not list its predicate {predicate}"));
         }
-        let is_negated = self.flow.is_on(self.keys, &format!("transforms.{name}.negate"));
+        let is_negated = self.flow.take_bool(self.keys, &format!("transforms.{name}.negate"));
         let mut required = |setting: &str| {
             let value = self.setting(&format!("predicates.{predicate}.{setting}"));
             value.ok_or_else(|| format!("its predicate {predicate} has no {setting}"))

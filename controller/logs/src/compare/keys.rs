@@ -202,9 +202,10 @@ impl<'a> KeyComparison<'a> {
         for (hash, entry) in suspects {
             let outcome = self.judge(&entry);
             compared.count(outcome, &entry);
-            if outcome == Outcome::Differs
-                && let Some(key) = names.remove(&hash)
-            {
+            if outcome != Outcome::Differs {
+                continue;
+            }
+            if let Some(key) = names.remove(&hash) {
                 let source_offset = value_offset(entry.source);
                 let target_offset = value_offset(entry.target);
                 compared.differences.push(KeyDifference { source_offset, target_offset, key });

@@ -44,10 +44,12 @@ pub async fn list(
                     let listed = state
                         .partitions_of(its_route, name)
                         .filter(|(id, partition_row)| state.is_listed(id, partition_row));
-                    let partitions =
-                        listed.filter(|(_, partition_row)| is_of_worker(partition_row) && page.takes_next());
-                    let rows = partitions.map(|(id, partition_row)| observed.row(&state, its_topic, id, partition_row));
-                    assignments.extend(rows.map(|row| describe(&state, &observed, &pauses, row)));
+                    for (id, partition_row) in listed.filter(|(_, partition_row)| is_of_worker(partition_row)) {
+                        if page.takes_next() {
+                            let row = observed.row(&state, its_topic, id, partition_row);
+                            assignments.push(describe(&state, &observed, &pauses, row));
+                        }
+                    }
                 }
             }
             Ok(v1::ListAssignmentsReply { assignments, revision: state.revision().0, total: page.total })

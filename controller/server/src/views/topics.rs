@@ -41,7 +41,10 @@ fn found(
     let mut topics = Vec::new();
     let pauses = Pauses::of(&state);
     let incidents = leading.handle.incidents(&state);
-    for ((its_route, name), row) in state.topics().iter().filter(|(key, _)| is_wanted(key) && page.takes_next()) {
+    for ((its_route, name), row) in state.topics().iter().filter(|(key, _)| is_wanted(key)) {
+        if !page.takes_next() {
+            continue;
+        }
         let mut standing = Vec::new();
         let sum = observed.sum_of(&state, (its_route, name), row, |row| {
             standing.extend(row.standstill().map(|reason| (row.id.partition, reason.clone())));

@@ -72,9 +72,8 @@ impl Past {
         part.bytes += bytes;
         self.is_continued = true;
         self.bytes += bytes;
-        while self.bytes > BYTES_MAX + PART_BYTES_MAX
-            && let Some(part) = self.parts.pop_front()
-        {
+        while self.bytes > BYTES_MAX + PART_BYTES_MAX {
+            let Some(part) = self.parts.pop_front() else { break };
             self.bytes -= part.bytes;
             self.loaded_items -= part.items.map_or(0, |items| items.len());
         }

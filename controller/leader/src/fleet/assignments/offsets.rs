@@ -50,9 +50,8 @@ pub(crate) async fn run(context: Context) -> Option<End> {
 /// Returns the changed offsets of enough sessions for one batch, and the remaining sessions.
 fn changed(context: &Context, mut sessions: Vec<SessionId>) -> (Vec<NotedOffset>, Vec<SessionId>) {
     let mut changed = Vec::new();
-    while changed.len() < AT_ONCE
-        && let Some(session) = sessions.pop()
-    {
+    while changed.len() < AT_ONCE {
+        let Some(session) = sessions.pop() else { break };
         let progress = context.registry.progress_of(session);
         let state = context.log.read();
         for of in progress {

@@ -190,7 +190,7 @@ impl From<ProposeError> for Unregistered {
 }
 
 /// Whether a worker restarts so often that other workers get its partitions first. Records an event once per restart.
-async fn is_flapping(
+async fn detect_flapping(
     context: &Context,
     server: &Server,
     worker: &WorkerId,
@@ -271,7 +271,7 @@ async fn register(context: &Context, server: &Server, hello: Hello) -> Result<()
             let state = context.log.read();
             state.sessions().get(&current).is_some_and(|session| state.holds().contains_key(&session.pool))
         };
-        if !is_held && is_flapping(context, server, &worker, current).await? {
+        if !is_held && detect_flapping(context, server, &worker, current).await? {
             return Err(in_use(", and it restarted too often within a minute: other workers get its partitions first"));
         }
     }

@@ -111,7 +111,7 @@ impl Locator<'_> {
             (10..40).filter_map(|power| offset_syncs.at_target_offset(offset_syncs.newest().target - (1 << power)));
         let syncs: BTreeSet<OffsetSync> = offset_syncs.entries().iter().copied().chain(between).collect();
         for sync in syncs.into_iter().rev() {
-            if self.is_confirmed(&offset_syncs, sync).await? {
+            if self.confirm_sync(&offset_syncs, sync).await? {
                 return Ok(sync);
             }
         }
@@ -119,7 +119,7 @@ impl Locator<'_> {
     }
 
     /// Whether both clusters have the same record before an offset sync, unless retention or compaction has removed it.
-    async fn is_confirmed(&self, offset_syncs: &OffsetSyncs, sync: OffsetSync) -> Result<bool, Error> {
+    async fn confirm_sync(&self, offset_syncs: &OffsetSyncs, sync: OffsetSync) -> Result<bool, Error> {
         if sync.source > self.source.offsets.end || sync.target > self.target.offsets.end {
             return Ok(false);
         }

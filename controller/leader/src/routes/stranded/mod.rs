@@ -40,7 +40,7 @@ use crate::clusters::Pools;
 use crate::driver::latest::Round;
 use crate::driver::{self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route};
 use account::standing;
-use observe::{Observed, is_recovered};
+use observe::{Observed, confirm_recovery};
 use view::View;
 
 pub use account::{account, check, check_removal, gauges, list};
@@ -139,7 +139,7 @@ impl RouteTask for StrandedTask {
             tokio::select! {
                 biased;
                 () = sleep_until(check_at), if self.recovering.is_some() => {
-                    if self.is_recovered().await == Ok(true) {
+                    if self.confirm_recovery().await == Ok(true) {
                         return;
                     }
                     check_at = Instant::now() + RECOVERY_CHECK_INTERVAL;
@@ -157,7 +157,7 @@ impl StrandedTask {
     async fn scan(&mut self, view: &Arc<View>) -> Result<Findings, Obstacle> {
         let clusters = [&view.config.source, &view.config.target];
         if let Some(recovery) = &view.recovery
-            && self.is_recovered().await?
+            && self.confirm_recovery().await?
         {
             self.apply(StrandedAction::Finish { recovery: recovery.name.clone() }).await?;
             return Err(Obstacle::Outdated);
@@ -188,11 +188,11 @@ impl StrandedTask {
         Ok(scanned.findings)
     }
 
-    async fn is_recovered(&mut self) -> Result<bool, Error> {
+    async fn confirm_recovery(&mut self) -> Result<bool, Error> {
         let Some(view) = &self.recovering else { return Ok(false) };
         let of = view.clone();
         let clusters = [&view.config.source, &view.config.target];
-        self.pools.run(clusters, |_| (), move |[source, _]| is_recovered(&of, source)).await
+        self.pools.run(clusters, |_| (), move |[source, _]| confirm_recovery(&of, source)).await
     }
 
     async fn apply(&self, action: StrandedAction) -> Result<(), Obstacle> {

@@ -102,7 +102,7 @@ fn add_cursors(topic: &mut HandedTopic, partitions: u32, ignored_below: u32) {
 }
 
 /// Whether there is a recovery, and it has committed the offsets behind all its records.
-pub(super) fn is_recovered(view: &View, source: &Cluster) -> Result<bool, Error> {
+pub(super) fn confirm_recovery(view: &View, source: &Cluster) -> Result<bool, Error> {
     let Some(recovery) = &view.recovery else { return Ok(false) };
     let committed = committed(source, &recovery.group)?;
     let topics = view.route.handover(recovery.handover).into_iter().flat_map(|handover| &handover.topics);

@@ -67,8 +67,9 @@ impl Inspection {
         self.awaits_topics && self.changing_since.is_none()
     }
 
-    /// Whether this inspection may make one more change at the target. If not, the next inspection follows soon.
-    pub(crate) fn may_change(&mut self) -> bool {
+    /// Begins one more change at the target, unless the time for changes is over. Then it returns `false`, and the next
+    /// inspection follows soon.
+    pub(crate) fn try_begin_change(&mut self) -> bool {
         let may = self.changing_since.get_or_insert_with(Instant::now).elapsed() < CHANGES_MAX;
         self.again |= !may;
         may

@@ -259,7 +259,10 @@ pub(crate) fn copies_of_compacted(state: &State, settings: &RouteSettings) -> BT
     }
     let mut copies = BTreeSet::new();
     while let Some(Flow { target, has_started, .. }) = flows.pop() {
-        if has_started && copies.insert(target.clone()) {
+        if !has_started {
+            continue;
+        }
+        if copies.insert(target.clone()) {
             let onward = routes.iter().filter(|(_, route)| route.settings.source == target.cluster);
             flows.extend(onward.filter_map(|(name, _)| topology.flow(name, &target.topic)));
         }

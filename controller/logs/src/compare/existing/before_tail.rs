@@ -83,7 +83,7 @@ impl<F: AsyncFn(Side, i64) -> Result<i64, Error>> Prober<'_, F> {
         if equal_from < earlier.offsets.start || earlier.offsets.end < original.offset || earlier.contains(&original) {
             return Ok(Some(Ambiguity::EqualRecords));
         }
-        if !self.lacks_copies_from(original.offset + 1).await? {
+        if !self.detect_missing_copies_from(original.offset + 1).await? {
             return Ok(Some(Ambiguity::EndNotFound));
         }
         let first_offset = self.heads.pair.map_or(0, |first| first.original.offset);
@@ -97,7 +97,7 @@ impl<F: AsyncFn(Side, i64) -> Result<i64, Error>> Prober<'_, F> {
     }
 
     /// True only if one excerpt has the rest of the source, and one all offsets at which their copies can be.
-    async fn lacks_copies_from(&self, offset: i64) -> Result<bool, Error> {
+    async fn detect_missing_copies_from(&self, offset: i64) -> Result<bool, Error> {
         let rest = self.read(Side::Source, offset, self.size).await?;
         let Some(oldest_ms) = rest.timestamps().min() else { return Ok(rest.is_until_end) };
         let target = self.read_target_at(oldest_ms).await?;

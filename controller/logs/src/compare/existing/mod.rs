@@ -176,7 +176,7 @@ impl<'a, F: AsyncFn(Side, i64) -> Result<i64, Error>> Search<'a, F> {
         };
         if alignment.ambiguity.is_none()
             && let Some(next) = alignment.next
-            && self.has_copy_before(&tail, &next, size).await?
+            && self.detect_copy_before(&tail, &next, size).await?
         {
             alignment.ambiguity = Some(Ambiguity::EndNotFound);
         }
@@ -269,8 +269,8 @@ impl<'a, F: AsyncFn(Side, i64) -> Result<i64, Error>> Search<'a, F> {
         Ok(best)
     }
 
-    /// If so, the tail only repeats earlier copies.
-    async fn has_copy_before(&mut self, tail: &Excerpt, record: &HashedRecord, size: usize) -> Result<bool, Error> {
+    /// Whether the target has a copy of the record before its tail. If so, the tail only repeats earlier copies.
+    async fn detect_copy_before(&mut self, tail: &Excerpt, record: &HashedRecord, size: usize) -> Result<bool, Error> {
         if tail.is_from_start || tail.contains(record) {
             return Ok(false);
         }

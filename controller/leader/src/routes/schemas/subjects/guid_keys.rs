@@ -49,11 +49,11 @@ pub fn read_guid_keys(
     let reader = access.reader("schema-ids", ReadClusters::Source(source))?;
     let logs = sampled.values().map(|(partition, offsets)| Log::new(&reader, Side::Source, partition, offsets.clone()));
     let budget = Budget { run_timeout: Some(RUN_TIMEOUT), ..Budget::default() };
-    let results = reader.run(&budget, logs.map(has_guid_keys));
+    let results = reader.run(&budget, logs.map(detect_guid_keys));
     Ok(sampled.into_keys().zip(results).filter_map(|(topic, result)| Some((topic.clone(), result.ok()?))).collect())
 }
 
-async fn has_guid_keys(log: Log<'_>) -> Result<bool, Error> {
+async fn detect_guid_keys(log: Log<'_>) -> Result<bool, Error> {
     let mut has_guids = false;
     let mut has_numbers = false;
     for from in [log.offsets.start, log.offsets.end - LAST_OFFSETS] {

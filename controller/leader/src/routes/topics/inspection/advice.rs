@@ -48,7 +48,9 @@ impl Advisor {
     ) -> Vec<NewEvent> {
         let topics = &observed.selected.topics;
         let mut warnings = Vec::new();
-        if !std::mem::replace(&mut self.has_inspected, true) && has_run {
+        let is_first = !self.has_inspected;
+        self.has_inspected = true;
+        if is_first && has_run {
             let is_new = |topic: &&TopicName| {
                 let has_offsets = || observed.stored.range(partitions_of(topic)).next().is_some();
                 topic.as_str().starts_with("__") && !view.topics.contains_key(*topic) && !has_offsets()
@@ -62,9 +64,8 @@ impl Advisor {
             }
         }
         for topic in adopted {
-            if let Some(tool) = state_topics::tool(topic)
-                && self.reported.insert(topic.clone())
-            {
+            let Some(tool) = state_topics::tool(topic) else { continue };
+            if self.reported.insert(topic.clone()) {
                 let text = format!(
                     "{tool} keeps its state in topic {topic}, and the target has topic {} already: the copy mixes both states; unless \
                      this is intended, leave the topic out: {}",
@@ -94,12 +95,14 @@ impl Advisor {
     }
 
     pub fn left_out(&mut self, view: &RouteView, topics: &[LeftOut]) -> Vec<NewEvent> {
-        let new = topics.iter().filter(|left_out| self.left_out.insert(left_out.topic.clone()));
-        let warn = |left_out: &LeftOut| {
-            let Condition { detail, remedy, .. } = left_out.condition(view, self.is_mirror);
-            warning(view, &left_out.topic, format!("{detail}; {remedy}"))
-        };
-        new.map(warn).collect()
+        let mut warnings = Vec::new();
+        for left_out in topics {
+            if self.left_out.insert(left_out.topic.clone()) {
+                let Condition { detail, remedy, .. } = left_out.condition(view, self.is_mirror);
+                warnings.push(warning(view, &left_out.topic, format!("{detail}; {remedy}")));
+            }
+        }
+        warnings
     }
 
     /// The warning about a topic that is copied before the search for opposite copiers is complete.

@@ -156,8 +156,9 @@ impl<'a> Alteration<'a> {
             }
         }
         if self.untried_sizes.is_empty()
-            && let Some(size) = self.accepted_size.take()
+            && let Some(size) = self.accepted_size
         {
+            self.accepted_size = None;
             self.want(size_limit(size));
         }
     }

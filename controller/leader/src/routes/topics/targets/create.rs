@@ -89,9 +89,9 @@ impl TopicCreator {
             return;
         }
         let mut rest = &missing[..];
-        let mut is_first = true;
+        let mut has_sent_alone = false;
         let mut at_source = source_configs(source.admin(), rest);
-        while !rest.is_empty() && inspection.may_change() {
+        while !rest.is_empty() && inspection.try_begin_change() {
             let length = batch_length(rest.iter().map(|one| one.partitions));
             if !at_source.contains_key(&rest[length - 1].topic) {
                 at_source = source_configs(source.admin(), rest);
@@ -119,9 +119,10 @@ impl TopicCreator {
                             continue;
                         }
                         // The request alone may have taken all the time of the inspection.
-                        if !std::mem::take(&mut is_first) && !inspection.may_change() {
+                        if has_sent_alone && !inspection.try_begin_change() {
                             continue;
                         }
+                        has_sent_alone = true;
                         self.create_alone(target.admin(), one, &mut selection, replica_defaults)
                     }
                     outcome => outcome.map(|()| omitted),
@@ -207,7 +208,7 @@ pub(crate) fn grow(
     inspection: &mut Inspection,
 ) {
     let mut outcomes: Vec<(Growth, Result<(), Error>)> = Vec::new();
-    while !topics.is_empty() && inspection.may_change() {
+    while !topics.is_empty() && inspection.try_begin_change() {
         let length = batch_length(topics.iter().map(|one| one.partitions));
         let counts = Vec::from_iter(topics[..length].iter().map(|one| (one.target.clone(), one.partitions)));
         outcomes.extend(topics.drain(..length).zip(each(admin.grow_topics(&counts), length)));

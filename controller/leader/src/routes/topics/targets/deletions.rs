@@ -121,7 +121,7 @@ impl Deletions {
         // Each request follows its own checks, so that they are recent.
         for chunk in candidates.chunks(TOPICS_MAX) {
             let due = self.due(view, clusters[1].admin(), chunk, inspection);
-            if !due.is_empty() && inspection.may_change() {
+            if !due.is_empty() && inspection.try_begin_change() {
                 self.delete(view, clusters, due, inspection);
             }
         }
