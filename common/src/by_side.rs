@@ -24,6 +24,14 @@ impl<T> BySide<T> {
     pub fn as_ref(&self) -> BySide<&T> {
         BySide { source: &self.source, target: &self.target }
     }
+
+    /// The value of this side, and that of the other one.
+    pub fn split_mut(&mut self, side: Side) -> (&mut T, &mut T) {
+        match side {
+            Side::Source => (&mut self.source, &mut self.target),
+            Side::Target => (&mut self.target, &mut self.source),
+        }
+    }
 }
 
 impl<T> Index<Side> for BySide<T> {
