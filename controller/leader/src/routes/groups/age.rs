@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use common::by_side::BySide;
 use common::ids::TopicPartition;
 use tokio::time::Instant;
 
@@ -16,7 +17,7 @@ const SAMPLES_MAX: usize = 16;
 
 /// By home, group and partition at home.
 #[derive(Default)]
-pub(super) struct Ages([BTreeMap<String, BTreeMap<TopicPartition, History>>; 2]);
+pub(super) struct Ages(BySide<BTreeMap<String, BTreeMap<TopicPartition, History>>>);
 
 #[derive(Default)]
 struct History {
@@ -32,7 +33,7 @@ impl Ages {
         let mut previous = std::mem::take(&mut self.0);
         let mut times = BTreeMap::new();
         for group in groups.iter().filter(|group| group.follows_home()) {
-            let mut histories = previous[group.home as usize].remove(&group.name).unwrap_or_default();
+            let mut histories = previous[group.home].remove(&group.name).unwrap_or_default();
             // A group without positions could not be read, and only gets older.
             if !group.positions.is_empty() {
                 let mut earlier = std::mem::take(&mut histories);
@@ -46,7 +47,7 @@ impl Ages {
             if let Some((time, _)) = histories.values().map(|history| history.reached).min().flatten() {
                 times.insert(group.name.clone(), time);
             }
-            self.0[group.home as usize].insert(group.name.clone(), histories);
+            self.0[group.home].insert(group.name.clone(), histories);
         }
         times
     }
@@ -63,7 +64,8 @@ impl History {
             && let Some(until) = position.translated_until
         {
             let count = self.samples.partition_point(|(offset, _)| *offset <= until);
-            if let Some((_, time)) = self.samples.drain(..count).next_back() {
+            let newest = self.samples.drain(..count).next_back();
+            if let Some((_, time)) = newest {
                 self.reached = Some((time, at_target));
             }
         }

@@ -35,12 +35,15 @@ impl<'a> Homes<'a> {
         let (name, route) = state.routes().get_key_value(name)?;
         let mut homes = Self { state, syncs, name, route, between: Vec::new(), neighbours: Vec::new() };
         for (name, other) in state.routes() {
-            let common = [&other.settings.source, &other.settings.target].map(|cluster| route.uses(cluster));
-            match common {
-                _ if other.switched || other.leaving || other.recovers.is_some() => {}
-                [true, true] => homes.between.push((name, other)),
-                [true, _] | [_, true] if other.settings.groups.is_some() => homes.neighbours.push((name, other)),
-                _ => {}
+            if other.switched || other.leaving || other.recovers.is_some() {
+                continue;
+            }
+            let shares_source = route.uses(&other.settings.source);
+            let shares_target = route.uses(&other.settings.target);
+            if shares_source && shares_target {
+                homes.between.push((name, other));
+            } else if (shares_source || shares_target) && other.settings.groups.is_some() {
+                homes.neighbours.push((name, other));
             }
         }
         Some(homes)

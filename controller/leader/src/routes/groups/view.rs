@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, Engine, NameFilter};
 use common::ids::{ClusterName, Partition, Revision, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::reason::Side;
@@ -68,7 +69,7 @@ pub(super) struct View {
 pub(super) struct SyncedTopic {
     target: TopicName,
     /// Indexed by `Side`.
-    ids: [TopicId; 2],
+    ids: BySide<TopicId>,
     partitions: u32,
     /// False if it waits, or its target has copies of a deleted topic.
     is_intact: bool,
@@ -186,7 +187,7 @@ impl View {
     }
 
     pub fn topic_id(&self, side: Side, name: &TopicName) -> TopicId {
-        self.topic(side, name).map_or(TopicId::NONE, |topic| topic.ids[side as usize])
+        self.topic(side, name).map_or(TopicId::NONE, |topic| topic.ids[side])
     }
 
     /// What a partition of this cluster is called at the other one.
@@ -271,7 +272,7 @@ impl SyncedTopic {
         let facts = topic.facts?;
         Some(Self {
             target: topic.target.clone(),
-            ids: [facts.source_topic_id, facts.target_topic_id],
+            ids: BySide { source: facts.source_topic_id, target: facts.target_topic_id },
             partitions: facts.partitions,
             is_intact: topic.waiting.is_none() && !topic.follows_deleted_topic,
         })

@@ -12,9 +12,9 @@ mod outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::command;
 use common::ids::RouteName;
-use common::reason::Side;
 use common::states::MoveState;
 use leader::RequestContext;
 use leader::base::errors::RequestError;
@@ -88,7 +88,7 @@ impl<'a> Mover<'a> {
         let Move { to, offsets_from, .. } = &self.request;
         for (flag, cluster) in [("--to", Some(to)), ("--offsets-from", offsets_from.as_ref())] {
             if let Some(cluster) = cluster.filter(|cluster| !homes.route.uses(cluster)) {
-                let [source, target] = [Side::Source, Side::Target].map(|side| homes.cluster(side));
+                let BySide { source, target } = BySide::from_fn(|side| homes.cluster(side));
                 let route = &self.route;
                 return Err(RequestError::Invalid(format!(
                     "{flag} {cluster}: route {route} has no such cluster; use {source} or {target}"
