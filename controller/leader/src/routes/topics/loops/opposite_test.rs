@@ -17,7 +17,7 @@ const GROUP: &str = "theirs";
 struct Scene {
     target: FakeCluster,
     admin: Arc<dyn ClusterAdmin>,
-    ids: Ids,
+    ids: TopicIds,
     opposite: Opposite,
 }
 
@@ -32,7 +32,7 @@ fn session(number: u128) -> SessionId {
 impl Scene {
     fn new() -> Self {
         let target = FakeCluster::new("target");
-        let ids = (TopicId(uuid::Uuid::from_u128(1)), target.create_topic("t", 1));
+        let ids = BySide { source: TopicId(uuid::Uuid::from_u128(1)), target: target.create_topic("t", 1) };
         let name = ClusterName::new("target").unwrap();
         let config = ClusterConfig { name: name.clone(), properties: ClientProperties::default() };
         let admin = FakeClients::new([(name, target.clone())]).admin(&config).unwrap();
@@ -54,8 +54,8 @@ impl Scene {
         let identity = Identity {
             fleet: FleetId::new("mirror").unwrap(),
             route_incarnation: Revision(3),
-            source_topic_id: self.ids.1,
-            target_topic_id: self.ids.0,
+            source_topic_id: self.ids.target,
+            target_topic_id: self.ids.source,
             owner: Owner { epoch: Epoch(1), session },
         };
         let position = Position::at(NextOffset(next_offset));
@@ -65,7 +65,7 @@ impl Scene {
     }
 
     fn search(&mut self) {
-        let topics = BTreeMap::from([(topic(), self.ids)]);
+        let topics = BTreeMap::from([(topic(), (self.ids.source, self.ids.target))]);
         self.opposite.search(&Cluster::from(&self.target), topics, &BTreeSet::new(), Instant::now()).unwrap();
     }
 
@@ -83,6 +83,27 @@ impl Scene {
     }
 }
 
+/// The example of the module comment.
+#[tokio::test(start_paused = true)]
+async fn a_topic_that_has_started_beside_an_idle_copier_waits_from_its_next_commit_to_its_end() {
+    let mut scene = Scene::new();
+    for _ in 0..9 {
+        scene.target.append_text("t", 0, "k", "v", 0);
+    }
+    scene.they_store(7);
+    scene.search();
+    assert_eq!(scene.judge(None), "unknown");
+    advance(Duration::from_millis(1_500)).await;
+    assert_eq!(scene.judge(None), "clear");
+    advance(Duration::from_millis(500)).await;
+    scene.they_store(8);
+    scene.opposite.watch(&*scene.admin);
+    assert_eq!(scene.judge(Some(session(6))), "conflict");
+    advance(Duration::from_secs(30)).await;
+    scene.opposite.forget_ended(&*scene.admin, Instant::now());
+    assert_eq!(scene.judge(None), "clear");
+}
+
 #[tokio::test(start_paused = true)]
 async fn offsets_that_an_ended_copier_left_are_no_conflict() {
     let mut scene = Scene::new();
@@ -92,7 +113,7 @@ async fn offsets_that_an_ended_copier_left_are_no_conflict() {
     scene.they_store(7);
     scene.search();
     assert_eq!(scene.judge(None), "unknown");
-    advance(WATCHED).await;
+    advance(COMMIT_TIMEOUT).await;
     assert!(!scene.opposite.watch(&*scene.admin));
     assert_eq!((scene.judge(None), scene.opposite.is_watching()), ("clear", true));
 }
@@ -106,7 +127,7 @@ async fn a_topic_waits_for_a_copier_whose_offsets_move_until_it_leaves_records_u
     assert!(scene.opposite.watch(&*scene.admin));
     assert_eq!(scene.judge(None), "conflict");
     scene.target.append_text("t", 0, "k", "v", 0);
-    advance(ENDED).await;
+    advance(ENDED_AFTER).await;
     scene.opposite.forget_ended(&*scene.admin, Instant::now());
     assert_eq!(scene.judge(None), "conflict", "all is copied, so it may live");
     scene.target.append_text("t", 0, "k", "v", 0);
@@ -123,7 +144,7 @@ async fn of_two_that_run_the_newer_session_waits_and_the_older_one_only_if_the_o
         scene.they_store(1);
         scene.opposite.watch(&*scene.admin);
         assert_eq!(scene.judge(Some(session(ours))), at_once);
-        advance(NEWER_STOPS).await;
+        advance(YIELD_TIMEOUT).await;
         assert_eq!(scene.judge(Some(session(ours))), at_once, "the other one has stopped");
         scene.they_store(2);
         scene.opposite.watch(&*scene.admin);
@@ -139,7 +160,7 @@ async fn of_two_that_have_announced_the_older_one_starts_and_the_newer_one_sees_
         scene.announce(ours);
         scene.search();
         assert_eq!(scene.judge(None), "unknown");
-        advance(CLAIMED).await;
+        advance(CLAIM_TIMEOUT).await;
         assert_eq!(scene.judge(None), expected);
         scene.search();
         scene.they_store(0);
@@ -156,7 +177,7 @@ async fn a_copier_that_runs_answers_each_announcement_once_and_continues() {
         scene.store_as(announcement::session(session(theirs)), 0);
         scene.search();
         assert_eq!([(); 2].map(|()| scene.judge(Some(session(6)))), ["answer", "clear"]);
-        advance(NEWER_STOPS).await;
+        advance(YIELD_TIMEOUT).await;
     }
 }
 
@@ -165,10 +186,10 @@ async fn a_failed_search_does_not_clear_an_announced_topic() {
     let mut scene = Scene::new();
     scene.announce(4);
     scene.target.set_unreachable(true);
-    let topics = BTreeMap::from([(topic(), scene.ids)]);
+    let topics = BTreeMap::from([(topic(), (scene.ids.source, scene.ids.target))]);
     scene.opposite.search(&Cluster::from(&scene.target), topics, &BTreeSet::new(), Instant::now()).unwrap_err();
     assert_eq!(scene.judge(None), "unknown");
-    advance(COMPLETED).await;
+    advance(COMPLETE_SEARCH_TIMEOUT).await;
     assert_eq!(scene.judge(None), "unchecked");
     scene.target.set_unreachable(false);
     scene.search();
