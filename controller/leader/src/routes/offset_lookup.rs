@@ -13,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::identity::CommittedOffset;
 use common::ids::{TopicName, TopicPartition};
@@ -24,7 +25,11 @@ use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka_core::error::{Error, ErrorKind};
 use logs::last_copy::{self, Search, Searches};
 use logs::translation::flows::{Flows, Progress};
-use logs::translation::pair::{Connections, Pair, Request, Translated, opposite_groups};
+use logs::translation::group_offset::{Request, Translated};
+use logs::translation::offset::{
+    HomeOffset, Offset, OtherOffset, SideRole, Source, SourceOffset, Target, TargetOffset,
+};
+use logs::translation::pair::{Connections, Pair, opposite_groups};
 use logs::translation::partition_pair::LogBounds;
 use logs::translation::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use model::table::TopicFacts;
@@ -60,9 +65,9 @@ pub struct CopiedTopic {
 }
 
 /// The translation of one offset.
-pub struct TargetOffset {
+pub struct LookupResult {
     pub target: TopicName,
-    pub offset: i64,
+    pub offset: TargetOffset,
     pub inexact: Option<InexactReason>,
 }
 
@@ -123,7 +128,7 @@ impl Lookup {
         access: &dyn ClusterAccess,
         source: &dyn ClusterAdmin,
         target: &dyn ClusterAdmin,
-    ) -> Result<Vec<TargetOffset>, Error> {
+    ) -> Result<Vec<LookupResult>, Error> {
         let deadline = Instant::now() + SEARCH_TIME_MAX;
         self.check_topic_ids(source, Side::Source)?;
         let committed = source.group_offsets(&self.flows.group)?;
@@ -134,9 +139,9 @@ impl Lookup {
         }
         // The target is read first, so each copy before its end offset is of a record before the source's end offset.
         let requests = self.requests(target)?;
-        let target_ends = list_offsets(target, &requests, |request| &request.target, OffsetQuery::HighWatermark)?;
-        let source_ends = list_offsets(source, &requests, |request| &request.source, OffsetQuery::HighWatermark)?;
-        let source_starts = list_offsets(source, &requests, |request| &request.source, OffsetQuery::Earliest)?;
+        let target_ends = list_offsets::<Target>(target, &requests, OffsetQuery::HighWatermark)?;
+        let source_ends = list_offsets::<Source>(source, &requests, OffsetQuery::HighWatermark)?;
+        let source_starts = list_offsets::<Source>(source, &requests, OffsetQuery::Earliest)?;
         let ends: BTreeMap<_, _> =
             requests.iter().map(|request| &request.source).zip(source_ends.iter().copied().zip(target_ends)).collect();
         let mut progress = self.flows.progress(Side::Source, &self.flows.group, &committed);
@@ -154,16 +159,17 @@ impl Lookup {
             }
             // A route with `--engine records` commits no offset syncs. A substitute at the end of both logs makes the
             // translator compare records for all earlier offsets.
-            let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, OffsetSync { source, sequence: 0, target }));
+            let at_ends = OffsetSync { source: source.get(), sequence: 0, target: target.get() };
+            let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, at_ends));
             progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
         }
         let mut pair = Pair::default();
-        pair.update(&self.flows, &[progress, opposite], &pair_requests);
+        pair.update(&self.flows, &BySide { source: progress, target: opposite }, &pair_requests);
         let mut to_search: BTreeSet<TranslationRequest> = BTreeSet::new();
         for (request, &source_start) in requests.iter().zip(&source_starts) {
             let (source_end, target_end) = ends[&request.source];
-            let at_source = LogBounds { start: source_start, end: Some(source_end) };
-            let at_target = LogBounds { start: request.target_start, end: Some(target_end) };
+            let at_source = LogBounds { start: source_start.get(), end: Some(source_end.get()) };
+            let at_target = LogBounds { start: request.target_start.get(), end: Some(target_end.get()) };
             pair.set_bounds(&request.source, Side::Source, Ok(at_source));
             pair.set_bounds(&request.source, Side::Target, Ok(at_target));
             if self.flows.topic(&request.source).is_two_way && !without_offset_syncs.contains(&request.source) {
@@ -176,10 +182,9 @@ impl Lookup {
             // A search for an offset that the source has deleted would skip the copies of the deleted records.
             to_search.extend(candidates.into_iter().filter(|candidate| candidate.source_offset >= source_start));
         }
-        let configs = [&self.source, &self.target];
-        let connect = |side: Side, level| {
-            access.reader(TASK, ReadClusters::Both(configs[side as usize], configs[side.other() as usize], level))
-        };
+        let configs = BySide { source: &self.source, target: &self.target };
+        let connect =
+            |side: Side, level| access.reader(TASK, ReadClusters::Both(configs[side], configs[side.other()], level));
         let cancellation = &self.cancellation;
         let context = SearchContext {
             target,
@@ -209,12 +214,16 @@ impl Lookup {
             }
             results.push(result);
         }
-        let connections =
-            Connections { admins: [source, target], connect: &connect, read_timeout: FETCH_TIMEOUT, cancellation };
-        let with_syncs = pair_requests.into_iter().zip(source_starts).zip(&mut results);
+        let connections = Connections {
+            admins: BySide { source, target },
+            connect: &connect,
+            read_timeout: FETCH_TIMEOUT,
+            cancellation,
+        };
+        let with_syncs = pair_requests.into_iter().zip(source_starts.into_iter().map(at_home)).zip(&mut results);
         let with_syncs = with_syncs.filter(|((request, _), _)| !without_offset_syncs.contains(&request.source));
         self.apply_other_writers(&mut pair, with_syncs.collect(), &connections, deadline)?;
-        let finish = |(request, result): (&TranslationRequest, TargetOffset)| {
+        let finish = |(request, result): (&TranslationRequest, LookupResult)| {
             let (source_end, target_end) = ends[&request.source];
             let mut result = result.limit_to_log_end(target_end);
             result.offset = result.offset.max(request.target_start);
@@ -231,7 +240,7 @@ impl Lookup {
     fn apply_other_writers(
         &self,
         pair: &mut Pair,
-        results: Vec<((Request, i64), &mut TargetOffset)>,
+        results: Vec<((Request, HomeOffset), &mut LookupResult)>,
         connections: &Connections<'_>,
         deadline: Instant,
     ) -> Result<(), Error> {
@@ -243,8 +252,8 @@ impl Lookup {
             let is_two_way = self.flows.topic(&request.source).is_two_way;
             let reason = match outcome {
                 Ok(Some(found)) if request.offset >= start => {
-                    if is_two_way || found.offset != result.offset {
-                        result.offset = found.offset;
+                    if is_two_way || at_target(found.offset) != result.offset {
+                        result.offset = at_target(found.offset);
                         result.inexact = InexactReason::of(&found);
                     }
                     if found.may_improve && self.flows.topic(&request.source).own.has_ended {
@@ -253,7 +262,10 @@ impl Lookup {
                     continue;
                 }
                 Ok(Some(found)) if !is_two_way => {
-                    result.limit_to(found.foreign_record.unwrap_or(i64::MAX), InexactReason::other_producers());
+                    result.limit_to(
+                        found.foreign_record.map_or(TargetOffset::MAX, at_target),
+                        InexactReason::other_producers(),
+                    );
                     continue;
                 }
                 Ok(Some(_)) => InexactReason::other_producers(),
@@ -263,7 +275,7 @@ impl Lookup {
             if is_two_way {
                 result.inexact = Some(reason.clone());
             }
-            result.limit_to(pair.lower_bound(&self.flows, &request, result.offset), reason);
+            result.limit_to(lower_bound(pair, &self.flows, &request, result.offset), reason);
         }
         Ok(())
     }
@@ -273,7 +285,7 @@ impl Lookup {
             group: String::new(),
             source: source.clone(),
             home: Side::Source,
-            offset: *offset,
+            offset: HomeOffset::new(*offset),
             other_offset: None,
             passes_foreign_records: false,
             is_shared: false,
@@ -283,13 +295,14 @@ impl Lookup {
     }
 
     /// Translates the offsets with requests to the target only, for the case that the source is lost.
-    pub fn estimate(&self, access: &dyn ClusterAccess, target: &dyn ClusterAdmin) -> Result<Vec<TargetOffset>, Error> {
+    pub fn estimate(&self, access: &dyn ClusterAccess, target: &dyn ClusterAdmin) -> Result<Vec<LookupResult>, Error> {
         let requests = self.requests(target)?;
-        let ends = list_offsets(target, &requests, |request| &request.target, OffsetQuery::HighWatermark)?;
+        let ends = list_offsets::<Target>(target, &requests, OffsetQuery::HighWatermark)?;
         let mut searches = Searches::new();
         for (request, &end) in requests.iter().zip(&ends) {
             let reached = self.reached.get(&request.source);
-            let search = reached.and_then(|reached| Search::new(reached.checkpoint(), request.target_start..end));
+            let search =
+                reached.and_then(|reached| Search::new(reached.checkpoint(), request.target_start.get()..end.get()));
             if let Some(search) = search {
                 searches.insert(request.target.clone(), search);
             }
@@ -308,9 +321,10 @@ impl Lookup {
         };
         let pair_requests = self.pair_requests();
         let mut pair = Pair::default();
-        let progress = [requests.iter().filter_map(confirmed_progress).collect(), Progress::new()];
+        let progress =
+            BySide { source: requests.iter().filter_map(confirmed_progress).collect(), target: Progress::new() };
         pair.update(&self.flows, &progress, &pair_requests);
-        let estimate = |((request, end), pair_request): ((&TranslationRequest, i64), &Request)| {
+        let estimate = |((request, end), pair_request): ((&TranslationRequest, TargetOffset), &Request)| {
             let last_copy = last_copies.get(&request.target);
             let fallback_reason = match last_copy {
                 Some(Ok(_)) => InexactReason::Earlier("only the source has its exact offset".to_owned()),
@@ -328,9 +342,9 @@ impl Lookup {
             if may_have_later_copies && found.inexact == Some(InexactReason::NotCopied) {
                 found.inexact = Some(fallback_reason);
             }
-            let bounds = LogBounds { start: request.target_start, end: Some(end) };
+            let bounds = LogBounds { start: request.target_start.get(), end: Some(end.get()) };
             pair.set_bounds(&request.source, Side::Target, Ok(bounds));
-            let lower_bound = pair.lower_bound(&self.flows, pair_request, found.offset).max(request.target_start);
+            let lower_bound = lower_bound(&mut pair, &self.flows, pair_request, found.offset).max(request.target_start);
             let reason = match pair.translator().first_sync(&request.source) {
                 Some(first) if lower_bound < first.target => InexactReason::Earlier(
                     "other producers may have written before the route's producer id changed".to_owned(),
@@ -349,14 +363,14 @@ impl Lookup {
             let target = TopicPartition::new(self.topics[&source.topic].target_name.clone(), source.partition);
             TranslationRequest {
                 source: source.clone(),
-                source_offset: *source_offset,
+                source_offset: SourceOffset::new(*source_offset),
                 target,
-                target_start: 0,
+                target_start: TargetOffset::ZERO,
                 is_shared: false,
             }
         };
         let requests: Vec<TranslationRequest> = self.offsets.iter().map(request).collect();
-        let starts = list_offsets(target, &requests, |request| &request.target, OffsetQuery::Earliest)?;
+        let starts = list_offsets::<Target>(target, &requests, OffsetQuery::Earliest)?;
         Ok(requests
             .into_iter()
             .zip(starts)
@@ -386,8 +400,8 @@ impl Lookup {
     }
 }
 
-impl TargetOffset {
-    fn limit_to(&mut self, offset: i64, reason: InexactReason) {
+impl LookupResult {
+    fn limit_to(&mut self, offset: TargetOffset, reason: InexactReason) {
         if offset < self.offset {
             self.offset = offset;
             self.inexact = Some(reason);
@@ -395,7 +409,7 @@ impl TargetOffset {
     }
 
     /// Lowers the offset to the target's high watermark, because the target may have lost its last records.
-    fn limit_to_log_end(self, end: i64) -> Self {
+    fn limit_to_log_end(self, end: TargetOffset) -> Self {
         if self.offset <= end {
             return self;
         }
@@ -403,7 +417,7 @@ impl TargetOffset {
     }
 
     /// Lowers the result to `offset`, which follows the last known copy.
-    fn limit_to_copies(self, offset: i64) -> Self {
+    fn limit_to_copies(self, offset: TargetOffset) -> Self {
         let reason = || InexactReason::Earlier("the end of the copies is not known".to_owned());
         if self.offset > offset {
             Self { offset, inexact: self.inexact.or_else(|| Some(reason())), ..self }
@@ -418,8 +432,8 @@ fn target_offset(
     translator: &Translator,
     request: &TranslationRequest,
     fallback_reason: InexactReason,
-) -> TargetOffset {
-    let earlier = |reason| (translator.lower_bound(request).unwrap_or(0), Some(reason));
+) -> LookupResult {
+    let earlier = |reason| (translator.lower_bound(request).unwrap_or(TargetOffset::ZERO), Some(reason));
     let (offset, inexact) = match translator.get(request) {
         Ok(Some(found)) => {
             let missing = found.missing + u64::try_from(request.target_start - found.offset).unwrap_or(0);
@@ -433,7 +447,7 @@ fn target_offset(
         Ok(None) => earlier(fallback_reason),
         Err(error) => earlier(InexactReason::SearchFailed(error)),
     };
-    TargetOffset { target: request.target.topic.clone(), offset: offset.max(request.target_start), inexact }
+    LookupResult { target: request.target.topic.clone(), offset: offset.max(request.target_start), inexact }
 }
 
 /// The two offsets at which the previous record can be: a transaction marker can follow it.
@@ -441,16 +455,34 @@ fn preceding_offsets(request: &TranslationRequest) -> [TranslationRequest; 2] {
     [1, 2].map(|distance| TranslationRequest { source_offset: request.source_offset - distance, ..request.clone() })
 }
 
-/// Sends ListOffsets for the partitions that `side` selects, and returns one offset for each request.
-fn list_offsets(
+/// Sends ListOffsets for the partitions at the cluster `C`, and returns one offset for each request.
+fn list_offsets<C: SideRole>(
     cluster: &dyn ClusterAdmin,
     requests: &[TranslationRequest],
-    side: fn(&TranslationRequest) -> &TopicPartition,
     query: OffsetQuery,
-) -> Result<Vec<i64>, Error> {
-    let partitions = Vec::from_iter(BTreeSet::from_iter(requests.iter().map(side).cloned()));
+) -> Result<Vec<Offset<C>>, Error> {
+    let names = requests.iter().map(|request| match C::SIDE {
+        Side::Source => &request.source,
+        Side::Target => &request.target,
+    });
+    let partitions = Vec::from_iter(BTreeSet::from_iter(names.clone().cloned()));
     let found: BTreeMap<_, _> = partitions.iter().zip(cluster.partition_offsets(&partitions, query)?).collect();
-    requests.iter().map(|request| Ok(found[side(request)].clone()?.0)).collect()
+    names.map(|name| Ok(Offset::new(found[name].clone()?.0))).collect()
+}
+
+/// A lookup treats each offset like that of a group whose home is the source.
+fn at_home(offset: SourceOffset) -> HomeOffset {
+    HomeOffset::new(offset.get())
+}
+
+/// So the other cluster is the target.
+fn at_target(offset: OtherOffset) -> TargetOffset {
+    TargetOffset::new(offset.get())
+}
+
+/// See `Pair::lower_bound`.
+fn lower_bound(pair: &mut Pair, flows: &Flows, request: &Request, offset: TargetOffset) -> TargetOffset {
+    at_target(pair.lower_bound(flows, request, OtherOffset::new(offset.get())))
 }
 
 #[cfg(test)]

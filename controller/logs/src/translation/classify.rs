@@ -6,13 +6,13 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use common::by_side::BySide;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka_core::client::batches::Fetched;
 use kafka_core::error::{Error, ErrorKind};
 
-use super::flows::SIDES;
 use super::log_index::{Kind, LogIndex, ReadAccess};
 use super::partition_pair::PartitionPair;
 use super::run::Run;
@@ -47,12 +47,13 @@ impl Classifier {
         let retries = self.retry_at.take_if(|retry_at| *retry_at <= started_at).is_some();
         let mut wanted = Vec::new();
         for PartitionPair { names, logs, .. } in partitions {
-            for (side, log) in SIDES.into_iter().zip(logs) {
+            let BySide { source, target } = logs;
+            for (side, log) in [(Side::Source, source), (Side::Target, target)] {
                 if retries {
                     log.failure = None;
                 }
                 if !log.wanted.is_empty() {
-                    wanted.push((side, &names[side as usize], log));
+                    wanted.push((side, &names[side], log));
                 }
             }
         }

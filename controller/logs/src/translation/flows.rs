@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use common::by_side::BySide;
 use common::config::Engine;
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartition};
@@ -19,10 +20,9 @@ use kafka_core::transform::rules_of;
 use model::table::{Checkpoint, Route, State, Topic};
 use model::topology::{FlowState, Link, Relation, Topology};
 
+use super::offset::TargetOffset;
 use super::scan::Filters;
 use super::translate::CopyProgress;
-
-pub const SIDES: [Side; 2] = [Side::Source, Side::Target];
 
 /// The progress of one direction, by partition at the route's source.
 pub type Progress = BTreeMap<TopicPartition, CopyProgress>;
@@ -34,7 +34,7 @@ pub struct Flows {
     /// The topics that exist in both clusters, by their names at the source.
     pub topics: BTreeMap<TopicName, TopicFlows>,
     /// The batches that the flows leave out, by origin and by partition there.
-    pub(crate) filters: [Filters; 2],
+    pub(crate) filters: BySide<Filters>,
 }
 
 pub struct TopicFlows {
@@ -66,11 +66,11 @@ pub struct TopicFlow {
     /// Whether it continues the work of another route or tool, so that its target is expected to have earlier records.
     pub is_takeover: bool,
     /// The target offsets at which its copies begin, with any producer id.
-    pub first_copies: BTreeMap<Partition, i64>,
+    pub first_copies: BTreeMap<Partition, TargetOffset>,
     /// The same, since a switch has last returned the topic to its route.
-    pub first_copies_since_switch: BTreeMap<Partition, i64>,
+    pub first_copies_since_switch: BTreeMap<Partition, TargetOffset>,
     /// The target offsets from the first rolling start to the last rolling end. Before such an end, only `start` is known.
-    pub copied_back: BTreeMap<Partition, Range<i64>>,
+    pub copied_back: BTreeMap<Partition, Range<TargetOffset>>,
     /// Where an ended flow has stopped.
     pub checkpoints: BTreeMap<Partition, Checkpoint>,
     /// The last rules of an ended flow.
@@ -106,7 +106,7 @@ impl Flows {
             };
             topics.insert(topic.clone(), flows);
         }
-        let filters = [state.batch_filters_of(name), Filters::new()];
+        let filters = BySide { source: state.batch_filters_of(name), target: Filters::new() };
         let mut flows = Self { group: route.settings.group.clone(), topics, filters };
         let topology = Topology::of(state);
         for link in topology.links(name, Relation::WritesSource).iter().filter(|link| is_opposite(link)) {
@@ -139,7 +139,7 @@ impl Flows {
         topic.is_two_way = route.settings.tags_copies && opposite.settings.tags_copies;
         let partitions = state.partitions_of(&other.route, &other.source.topic);
         let filters = partitions.filter_map(|(id, _)| Some((id.source(), state.batch_filter(id, row)?)));
-        self.filters[Side::Target as usize].extend(filters);
+        self.filters.target.extend(filters);
     }
 
     pub fn topic(&self, source: &TopicPartition) -> &TopicFlows {
@@ -155,7 +155,7 @@ impl Flows {
     }
 
     pub fn filters(&self, origin: Side) -> &Filters {
-        &self.filters[origin as usize]
+        &self.filters[origin]
     }
 
     /// The progress of the flows that commit in this group, from its offsets.
@@ -206,7 +206,7 @@ impl TopicFlows {
         self.flow(side)?.stranded.get(&partition).filter(|stranded| stranded.has_failed_over)?;
         let reverse = self.flow(side.other())?;
         match reverse.first_copies_since_switch.get(&partition) {
-            Some(&first_copy) if !self.is_two_way => Some(first_copy),
+            Some(&first_copy) if !self.is_two_way => Some(first_copy.get()),
             _ => Some(i64::MAX),
         }
     }
@@ -241,8 +241,8 @@ impl TopicFlow {
             has_ended: route.switched || row.switched,
             copy_epoch: row.facts.and_then(|facts| state.copy_epoch(name, topic, facts)),
             is_takeover: is_takeover(route, row),
-            first_copies_since_switch: row.first_copies_since_switch.clone(),
-            first_copies: row.first_copies.clone(),
+            first_copies_since_switch: at_target(&row.first_copies_since_switch),
+            first_copies: at_target(&row.first_copies),
             ..Self::default()
         };
         let source_topic_id = row.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id);
@@ -251,7 +251,7 @@ impl TopicFlow {
             for (id, _) in state.partitions_of(name, topic) {
                 let start = first_rolling.partition(id.partition.0 as usize, source_topic_id).target.start_offset;
                 let end = row.copied_back_until.get(&id.partition).copied().unwrap_or(start);
-                flow.copied_back.insert(id.partition, start..end);
+                flow.copied_back.insert(id.partition, TargetOffset::range(start..end));
             }
         }
         if flow.has_ended && route.settings.engine == Engine::Batches {
@@ -300,6 +300,10 @@ impl TopicFlow {
             }
         }
     }
+}
+
+fn at_target(offsets: &BTreeMap<Partition, i64>) -> BTreeMap<Partition, TargetOffset> {
+    offsets.iter().map(|(partition, offset)| (*partition, TargetOffset::new(*offset))).collect()
 }
 
 fn is_takeover(route: &Route, topic: &Topic) -> bool {

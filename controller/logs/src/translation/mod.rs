@@ -4,13 +4,15 @@
 //! - `translate` maps the offsets of one route, by its offset syncs (`offset_map`) or by fetching (`search`, `scan`).
 //! - `pair` combines both directions and the records of other producers. `flows` describes them, and `first_unread`
 //!   decides.
-//! - `lookup` does that for offsets that an operator names.
+//! - `offset` has a type for the offsets of each cluster, so that they cannot be mixed up.
 
 mod classify;
 pub mod cluster;
 mod first_unread;
 pub mod flows;
+pub mod group_offset;
 mod log_index;
+pub mod offset;
 mod offset_map;
 pub mod pair;
 pub mod partition_pair;

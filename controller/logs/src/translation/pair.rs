@@ -14,6 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use common::by_side::BySide;
 use common::ids::{Epoch, TopicName, TopicPartition};
 use common::reason::Side;
 use kafka_core::client::admin::ClusterAdmin;
@@ -23,8 +24,10 @@ use kafka_core::error::Error;
 use super::classify::Classifier;
 use super::cluster::SyncCluster;
 use super::first_unread::FirstUnread;
-use super::flows::{Flows, Progress, SIDES};
+use super::flows::{Flows, Progress};
+use super::group_offset::{Request, Translated};
 use super::log_index::Unknown;
+use super::offset::{OtherOffset, TargetOffset};
 use super::partition_pair::{LogBounds, PartitionPair};
 use super::translate::{SearchContext, TranslationRequest, Translator};
 use super::translators::Translators;
@@ -44,64 +47,9 @@ pub struct Pair {
     /// The partitions of the last requests, by their names at the source.
     partitions: BTreeMap<TopicPartition, PartitionPair>,
     /// `Translated::foreign_record` of the last results for shared partitions, by group and source partition.
-    foreign_records: BTreeMap<(String, TopicPartition), Option<i64>>,
+    foreign_records: BTreeMap<(String, TopicPartition), Option<OtherOffset>>,
     /// `TopicFlow::copy_epoch` of the route's own flows in the last round.
     copy_epochs: BTreeMap<TopicName, Epoch>,
-}
-
-/// The offset of a group in one partition.
-#[derive(Clone, Debug)]
-pub struct Request {
-    pub group: String,
-    /// The partition at the route's source, whichever cluster is the home. `Flows` must have its topic.
-    pub source: TopicPartition,
-    pub home: Side,
-    /// The committed offset at home.
-    pub offset: i64,
-    /// The group's offset at the other cluster, if the route or the group's own consumers have committed it. Records of
-    /// other producers before it count as read. The result is lower only for an unread record that a route copies.
-    pub other_offset: Option<i64>,
-    /// Whether the result may skip records of other producers: an operator has accepted that, or another route syncs the
-    /// group.
-    pub passes_foreign_records: bool,
-    /// Whether other routes write the target partition.
-    pub is_shared: bool,
-    /// Whether to fetch the end of a busy log, which the route's next commit would explain. A move needs that.
-    pub is_thorough: bool,
-}
-
-/// Offsets are those of the other cluster, unless a field says otherwise.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Translated {
-    /// No unread record is before this offset.
-    pub offset: i64,
-    pub log_start: i64,
-    /// Set if `offset` skips unread records that the home has deleted: the offset of the first one.
-    pub purged_from: Option<i64>,
-    /// Whether the group has read records whose copy or commit is still to come, so that `offset` will advance.
-    pub may_improve: bool,
-    /// Whether the group is known to repeat no record. Never true together with `may_improve`.
-    pub is_exact: bool,
-    /// At most so many records after `offset` are read already. It leaves out those of `may_improve`.
-    pub repeated_max: u64,
-    /// The home offset for which `offset` is the best result: the group's own, or a lower one while `may_improve`.
-    /// `None` if the group is held, or a comparison has reached its limit.
-    pub translated_until: Option<i64>,
-    /// How many unread records the other cluster lacks and will not get. It can be too high, but not if it should be 0.
-    pub missing: u64,
-    /// Whether the other cluster has committed copies after `offset`.
-    pub has_later_copies: bool,
-    /// Whether an unread record of another producer, at `offset`, keeps the group before records that it has read.
-    pub is_held: bool,
-    /// Whether the group has not read a copy that has reached its home after a failover.
-    pub has_unread_late_copy: bool,
-    /// The first unread record of another producer, as far as it was searched.
-    pub foreign_record: Option<i64>,
-    /// Set if recovered or dismissed records follow `offset`: the home offset that the group must reach to be past them.
-    pub settled_until: Option<i64>,
-    /// How many offsets before `offset` the target had before the route began. 0 if such records are expected there.
-    pub preexisting_offsets: u64,
-    pub skip_reason: Option<SkipReason>,
 }
 
 /// `None` while the result is unknown: a search has not ended, or the route has committed no offset syncs.
@@ -109,29 +57,17 @@ pub type Outcome = Result<Option<Translated>, Error>;
 
 /// How searches reach the clusters.
 pub struct Connections<'a> {
-    /// Indexed by `Side`.
-    pub admins: [&'a dyn ClusterAdmin; 2],
+    pub admins: BySide<&'a dyn ClusterAdmin>,
     /// Opens a reader whose source is this cluster, and whose target has this isolation level.
     pub connect: &'a dyn Fn(Side, IsolationLevel) -> Result<Reader, Error>,
     pub read_timeout: Duration,
     pub cancellation: &'a Cancellation,
 }
 
-/// Why a translation can have passed records of other producers without noticing them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
-pub enum SkipReason {
-    #[error("the cluster has denied Read")]
-    ReadDenied,
-    #[error("several routes have written there")]
-    SeveralRoutes,
-    #[error("the route has changed its producer id")]
-    NewProducerId,
-}
-
 /// The partitions whose targets other routes write, too.
 pub struct SharedPartitions {
     /// By source partition.
-    pub target_ends: BTreeMap<TopicPartition, i64>,
+    pub target_ends: BTreeMap<TopicPartition, TargetOffset>,
     /// The offsets to translate besides those of the groups.
     pub requests: Vec<TranslationRequest>,
 }
@@ -147,16 +83,16 @@ impl Pair {
     pub fn read_progress(
         &mut self,
         flows: &Flows,
-        clusters: &[impl SyncCluster; 2],
+        clusters: BySide<&impl SyncCluster>,
         requests: &[Request],
     ) -> Result<(), Error> {
-        let [source, target] = clusters;
+        let BySide { source, target } = clusters;
         let own = flows.progress(Side::Source, &flows.group, &*source.offsets_of_route(&flows.group)?);
         let mut opposite = Progress::new();
         for group in opposite_groups(flows, requests) {
             opposite.extend(flows.progress(Side::Target, group, &*target.offsets_of_route(group)?));
         }
-        self.update(flows, &[own, opposite], requests);
+        self.update(flows, &BySide { source: own, target: opposite }, requests);
         Ok(())
     }
 
@@ -165,17 +101,16 @@ impl Pair {
     pub fn translate(
         &mut self,
         flows: &Flows,
-        clusters: &[impl SyncCluster; 2],
+        clusters: BySide<&impl SyncCluster>,
         shared: SharedPartitions,
         cancellation: &Cancellation,
         requests: &[Request],
     ) -> Result<Vec<Outcome>, Error> {
         self.read_bounds(flows, clusters, &shared, requests)?;
         self.translators.forward_mut().requests.extend(shared.requests);
-        let connect = |side: Side, isolation_level| {
-            clusters[side as usize].reader("groups", &clusters[side.other() as usize], isolation_level)
-        };
-        let admins = clusters.each_ref().map(SyncCluster::admin);
+        let connect =
+            |side: Side, isolation_level| clusters[side].reader("groups", clusters[side.other()], isolation_level);
+        let admins = clusters.map(SyncCluster::admin);
         let connections = Connections { admins, connect: &connect, read_timeout: FETCH_TIMEOUT, cancellation };
         let outcomes = self.search(flows, requests, &connections, Instant::now() + SEARCH_TIME_MAX)?;
         self.foreign_records.clear();
@@ -197,18 +132,18 @@ impl Pair {
     }
 
     /// How far the records of applications let a group advance in a shared partition. `None` if that is unknown.
-    pub fn foreign_limit(&self, group: &str, source: &TopicPartition) -> Option<i64> {
-        Some(self.foreign_records.get(&(group.to_owned(), source.clone()))?.unwrap_or(i64::MAX))
+    pub fn foreign_limit(&self, group: &str, source: &TopicPartition) -> Option<OtherOffset> {
+        Some(self.foreign_records.get(&(group.to_owned(), source.clone()))?.unwrap_or(OtherOffset::MAX))
     }
 
     /// Begins a round. `progress` is indexed by the side that a flow reads.
-    pub fn update(&mut self, flows: &Flows, progress: &[Progress; 2], requests: &[Request]) {
+    pub fn update(&mut self, flows: &Flows, progress: &BySide<Progress>, requests: &[Request]) {
         self.forget_lost_copies(flows);
         let sources = BTreeSet::from_iter(requests.iter().map(|request| &request.source));
         self.partitions.retain(|source, _| sources.contains(source));
         for source in sources {
             let partition = self.partitions.entry(source.clone()).or_insert_with(|| PartitionPair::new(flows, source));
-            partition.update(flows, progress.each_ref().map(|progress| progress.get(source)));
+            partition.update(flows, progress.as_ref().map(|progress| progress.get(source)));
         }
         // Most routes only ever translate in their own direction, and need no second set of offset syncs.
         let needs_all = |request: &&Request| {
@@ -226,7 +161,7 @@ impl Pair {
     /// The end offsets must be read after the progress of the routes.
     pub fn set_bounds(&mut self, source: &TopicPartition, side: Side, bounds: Result<LogBounds, Error>) {
         if let Some(partition) = self.partitions.get_mut(source) {
-            partition.bounds[side as usize] = bounds;
+            partition.bounds[side] = bounds;
         }
     }
 
@@ -240,7 +175,8 @@ impl Pair {
     ) -> Result<Vec<Outcome>, Error> {
         let mut outcomes = Vec::from_iter(requests.iter().map(|request| self.decide(flows, request)));
         for _ in 0..STEPS_MAX {
-            if !self.run_searches(flows, connections, deadline)? {
+            let has_searched = self.run_searches(flows, connections, deadline)?;
+            if !has_searched {
                 break;
             }
             for (request, outcome) in requests.iter().zip(&mut outcomes) {
@@ -253,8 +189,8 @@ impl Pair {
     }
 
     /// See `FirstUnread::lower_bound`.
-    pub fn lower_bound(&mut self, flows: &Flows, request: &Request, offset: i64) -> i64 {
-        self.first_unread(flows, request).map_or(0, |first_unread| first_unread.lower_bound(offset))
+    pub fn lower_bound(&mut self, flows: &Flows, request: &Request, offset: OtherOffset) -> OtherOffset {
+        self.first_unread(flows, request).map_or(OtherOffset::ZERO, |first_unread| first_unread.lower_bound(offset))
     }
 
     /// Starts again if a topic is copied anew into a target topic without an id. The new copy can have the producer id of
@@ -286,18 +222,19 @@ impl Pair {
         let Connections { admins, read_timeout, cancellation, .. } = *connections;
         // An aborted record is invisible only to `read_committed`.
         let connect = || (connections.connect)(Side::Source, IsolationLevel::ReadCommitted);
-        let target = admins[Side::Target as usize];
+        let target = admins.target;
         let filters = flows.filters(Side::Source);
         let context = SearchContext { target, filters, connect: &connect, read_timeout, cancellation };
         let mut has_searched = self.classifier.run(self.partitions.values_mut(), &context, deadline)?;
-        for origin in SIDES {
-            for from in SIDES {
+        for origin in Side::BOTH {
+            for from in Side::BOTH {
                 let queue = self.translators.get_mut(origin, from);
-                if !std::mem::take(&mut queue.is_due) || Instant::now() >= deadline {
+                let is_due = std::mem::take(&mut queue.is_due);
+                if !is_due || Instant::now() >= deadline {
                     continue;
                 }
                 let connect = || (connections.connect)(origin, IsolationLevel::ReadUncommitted);
-                let target = admins[from.other() as usize];
+                let target = admins[from.other()];
                 let filters = flows.filters(origin);
                 let context = SearchContext { target, filters, connect: &connect, read_timeout, cancellation };
                 queue.translator.search(&queue.requests, &context)?;
@@ -311,7 +248,7 @@ impl Pair {
     fn read_bounds(
         &mut self,
         flows: &Flows,
-        clusters: &[impl SyncCluster; 2],
+        clusters: BySide<&impl SyncCluster>,
         shared: &SharedPartitions,
         requests: &[Request],
     ) -> Result<(), Error> {
@@ -322,14 +259,15 @@ impl Pair {
         });
         let with_ends = BTreeSet::from_iter(with_ends.map(|request| &request.source));
         for side in [Side::Target, Side::Source] {
-            let cluster = &clusters[side as usize];
+            let cluster = clusters[side];
             let names = Vec::from_iter(with_ends.iter().map(|source| flows.name(side, source)));
             let mut ends = BTreeMap::from_iter(with_ends.iter().copied().zip(cluster.current_ends(&names)?));
             let names = Vec::from_iter(self.partitions.values().map(|partition| partition.name(side).clone()));
             for ((source, partition), start) in self.partitions.iter_mut().zip(cluster.starts(&names)?) {
                 let end = ends.remove(source).transpose();
-                let shared_end = if side == Side::Target { shared.target_ends.get(source).copied() } else { None };
-                partition.bounds[side as usize] =
+                let shared_end =
+                    if side == Side::Target { shared.target_ends.get(source).map(|end| end.get()) } else { None };
+                partition.bounds[side] =
                     start.and_then(|start| Ok(LogBounds { start: start.0, end: end?.map(|end| end.0).or(shared_end) }));
             }
         }

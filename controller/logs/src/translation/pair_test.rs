@@ -16,10 +16,13 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use super::*;
 use crate::translation::flows::{OtherRoutes, TopicFlow, TopicFlows};
+use crate::translation::group_offset::SkipReason;
+use crate::translation::offset::HomeOffset;
 use crate::translation::translate::CopyProgress;
 
 const WEST: Side = Side::Source;
 const EAST: Side = Side::Target;
+const NAMES: BySide<&str> = BySide { source: "west", target: "east" };
 /// The key of the records that a filter drops.
 const DROPPED: &str = "dropped";
 
@@ -27,13 +30,13 @@ fn partition() -> TopicPartition {
     TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))
 }
 
-/// Two clusters, their workers, and a leader. All arrays are indexed by `Side`. A record's timestamp is its identity.
+/// Two clusters, their workers, and a leader. A record's timestamp is its identity.
 struct World {
-    clusters: [FakeCluster; 2],
+    clusters: BySide<FakeCluster>,
     flows: Flows,
-    copied: [Option<CopyProgress>; 2],
-    committed: [Progress; 2],
-    open_since: [Option<i64>; 2],
+    copied: BySide<Option<CopyProgress>>,
+    committed: BySide<Progress>,
+    open_since: BySide<Option<i64>>,
     rules: RuleHistory,
     clock: i64,
     /// The records that a flow has copied or dropped.
@@ -44,12 +47,12 @@ struct World {
 impl World {
     /// A route from west to east. The two logs begin at different offsets.
     fn new(rules: RuleHistory) -> Self {
-        let clusters = ["west", "east"].map(FakeCluster::new);
-        for cluster in &clusters {
-            cluster.create_topic("t", 1);
+        let clusters = NAMES.map(FakeCluster::new);
+        for side in Side::BOTH {
+            clusters[side].create_topic("t", 1);
         }
-        clusters[0].skip_to("t", 0, 1_000);
-        clusters[0].delete_records("t", 0, 1_000);
+        clusters[WEST].skip_to("t", 0, 1_000);
+        clusters[WEST].delete_records("t", 0, 1_000);
         let topic = TopicFlows {
             target: partition().topic,
             own: TopicFlow::default(),
@@ -60,9 +63,9 @@ impl World {
         let mut world = Self {
             clusters,
             flows: Flows { topics: [(partition().topic, topic)].into(), ..Flows::default() },
-            copied: [None, None],
+            copied: BySide::default(),
             committed: Default::default(),
-            open_since: [None; 2],
+            open_since: BySide::default(),
             rules,
             clock: 0,
             passed: BTreeSet::new(),
@@ -73,7 +76,7 @@ impl World {
     }
 
     fn cluster(&self, side: Side) -> &FakeCluster {
-        &self.clusters[side as usize]
+        &self.clusters[side]
     }
 
     fn start(&self, side: Side) -> i64 {
@@ -85,7 +88,7 @@ impl World {
     }
 
     fn stable_end(&self, side: Side) -> i64 {
-        self.open_since[side as usize].unwrap_or(self.end(side))
+        self.open_since[side].unwrap_or(self.end(side))
     }
 
     fn topic(&mut self) -> &mut TopicFlows {
@@ -107,7 +110,7 @@ impl World {
     }
 
     fn syncs(&self, origin: Side) -> OffsetSyncs {
-        self.copied[origin as usize].as_ref().unwrap().offset_syncs
+        self.copied[origin].as_ref().unwrap().offset_syncs
     }
 
     fn tag(&self, side: Side) -> OriginTag {
@@ -123,13 +126,13 @@ impl World {
         }
         let target = self.end(origin.other());
         let offset_syncs = OffsetSyncs::at(producer, OffsetSync { source, sequence: 0, target });
-        self.copied[origin as usize] =
-            Some(CopyProgress { next_offset: source, offset_syncs, rules: self.rules.clone() });
-        if std::mem::take(&mut self.flow(origin).has_ended) {
+        self.copied[origin] = Some(CopyProgress { next_offset: source, offset_syncs, rules: self.rules.clone() });
+        let had_ended = std::mem::take(&mut self.flow(origin).has_ended);
+        if had_ended {
             self.flow(origin).first_copies_since_switch.clear();
         }
-        self.flow(origin).first_copies_since_switch.entry(Partition(0)).or_insert(target);
-        self.flow(origin).first_copies.entry(Partition(0)).or_insert(target);
+        self.flow(origin).first_copies_since_switch.entry(Partition(0)).or_insert(TargetOffset::new(target));
+        self.flow(origin).first_copies.entry(Partition(0)).or_insert(TargetOffset::new(target));
         self.commit(origin);
     }
 
@@ -144,7 +147,7 @@ impl World {
         if !self.is_running(origin) {
             return;
         }
-        let mut progress = self.copied[origin as usize].take().unwrap();
+        let mut progress = self.copied[origin].take().unwrap();
         let end = self.stable_end(origin);
         let mut records = self.cluster(origin).records_from("t", 0, progress.next_offset);
         records.retain(|record| record.offset < end && record.number.is_none());
@@ -161,22 +164,23 @@ impl World {
             syncs.advance_to(OffsetSync { source: record.offset + 1, sequence: sequence + 1, target: target + 1 });
             syncs.rotate();
         }
-        self.copied[origin as usize] = Some(progress);
+        self.copied[origin] = Some(progress);
     }
 
     fn commit(&mut self, origin: Side) {
-        let progress = self.copied[origin as usize].clone();
-        self.committed[origin as usize].extend(progress.map(|progress| (partition(), progress)));
+        let progress = self.copied[origin].clone();
+        self.committed[origin].extend(progress.map(|progress| (partition(), progress)));
     }
 
     fn end_transaction(&mut self, side: Side) {
-        if self.open_since[side as usize].take().is_some() {
+        if self.open_since[side].is_some() {
+            self.open_since[side] = None;
             self.cluster(side).end_transaction("t", 0, true);
         }
     }
 
     fn catch_up(&mut self) {
-        for side in SIDES {
+        for side in Side::BOTH {
             self.end_transaction(side);
             self.copy(side, usize::MAX);
             self.commit(side);
@@ -192,17 +196,17 @@ impl World {
     fn roll(&mut self, origin: Side) {
         self.commit(origin);
         self.topic().is_two_way = true;
-        for side in SIDES {
+        for side in Side::BOTH {
             let tag = self.tag(side.other());
             let filter = BatchFilter { origin: Some(tag), ..BatchFilter::default() };
-            self.flows.filters[side as usize].entry(partition()).or_insert(filter);
+            self.flows.filters[side].entry(partition()).or_insert(filter);
         }
         let source = self.syncs(origin).newest().source;
         let target = self.end(origin.other());
-        self.flow(origin).copied_back.entry(Partition(0)).or_insert(target..target);
-        self.flow(origin.other()).copied_back.entry(Partition(0)).or_insert(source..source);
+        self.flow(origin).copied_back.entry(Partition(0)).or_insert(TargetOffset::range(target..target));
+        self.flow(origin.other()).copied_back.entry(Partition(0)).or_insert(TargetOffset::range(source..source));
         let producer = self.syncs(origin).producer;
-        self.flows.filters[origin.other() as usize].get_mut(&partition()).unwrap().producers.push(producer);
+        self.flows.filters[origin.other()].get_mut(&partition()).unwrap().producers.push(producer);
         self.begin(origin.other(), self.end(origin.other()));
     }
 
@@ -216,24 +220,23 @@ impl World {
 
     /// Runs one sync.
     fn sync(&mut self, requests: &[Request]) -> Vec<Translated> {
-        let configs = ["west", "east"].map(|name| ClusterConfig {
+        let configs = NAMES.map(|name| ClusterConfig {
             name: ClusterName::new(name).unwrap(),
             properties: ClientProperties::default(),
         });
-        let clients =
-            FakeClients::new(SIDES.map(|side| (configs[side as usize].name.clone(), self.cluster(side).clone())));
-        let admins = configs.each_ref().map(|config| clients.admin(config).unwrap());
+        let clients = FakeClients::new(Side::BOTH.map(|side| (configs[side].name.clone(), self.cluster(side).clone())));
+        let admins = configs.as_ref().map(|config| clients.admin(config).unwrap());
         let connect = |side: Side, level| {
-            Reader::open(&clients, ReadClusters::Both(&configs[side as usize], &configs[side.other() as usize], level))
+            Reader::open(&clients, ReadClusters::Both(&configs[side], &configs[side.other()], level))
         };
         let connections = Connections {
-            admins: [&*admins[0], &*admins[1]],
+            admins: BySide { source: &*admins.source, target: &*admins.target },
             connect: &connect,
             read_timeout: Duration::from_secs(1),
             cancellation: &Cancellation::default(),
         };
         self.pair.update(&self.flows, &self.committed, requests);
-        for side in SIDES {
+        for side in Side::BOTH {
             let bounds = LogBounds { start: self.start(side), end: Some(self.end(side)) };
             self.pair.set_bounds(&partition(), side, Ok(bounds));
         }
@@ -247,34 +250,34 @@ impl World {
     }
 
     fn fetches(&self) -> u64 {
-        self.clusters.iter().map(FakeCluster::waiting_polls).sum()
+        Side::BOTH.into_iter().map(|side| self.cluster(side).waiting_polls()).sum()
     }
 
     /// Checks groups at both homes. `step` is the distance between their offsets.
     fn check(&mut self, step: usize, is_caught_up: bool) {
         let mut requests = Vec::new();
-        for home in SIDES {
+        for home in Side::BOTH {
             let offsets = (self.start(home)..=self.stable_end(home)).rev().step_by(step);
             requests.extend(offsets.map(|offset| Request { is_thorough: is_caught_up, ..request(home, offset) }));
         }
-        let logs = SIDES.map(|side| self.cluster(side).records("t", 0));
+        let logs = BySide::from_fn(|side| self.cluster(side).records("t", 0));
         for (request, found) in requests.iter().zip(self.sync(&requests)) {
-            let at_home = logs[request.home as usize].iter().map(|record| (record.timestamp_ms, record.offset));
+            let at_home = logs[request.home].iter().map(|record| (record.timestamp_ms, record.offset));
             let at_home = BTreeMap::from_iter(at_home);
             // A record that the home has lost, or was not meant to get, is neither read nor unread.
             let is_read =
-                |record: &StoredRecord| at_home.get(&record.timestamp_ms).is_some_and(|at| *at < request.offset);
+                |record: &StoredRecord| at_home.get(&record.timestamp_ms).is_some_and(|at| *at < request.offset.get());
             let is_unread = |record: &StoredRecord| match at_home.get(&record.timestamp_ms) {
-                Some(offset) => *offset >= request.offset,
+                Some(offset) => *offset >= request.offset.get(),
                 None => !self.passed.contains(&record.timestamp_ms),
             };
-            let other = &logs[request.home.other() as usize];
+            let other = &logs[request.home.other()];
             let end = self.end(request.home.other());
             let best = other.iter().find(|record| is_unread(record)).map_or(end, |record| record.offset);
             let repeated_from =
                 |offset: i64| other.iter().filter(|record| record.offset >= offset && is_read(record)).count();
-            let repeated = repeated_from(found.offset);
-            assert!(found.offset <= best, "skips offset {best}: {request:?} {found:?}");
+            let repeated = repeated_from(found.offset.get());
+            assert!(found.offset.get() <= best, "skips offset {best}: {request:?} {found:?}");
             assert!(!found.is_exact || repeated == 0, "repeats {repeated}: {request:?} {found:?}");
             if is_caught_up {
                 assert!(!found.may_improve, "{request:?} {found:?}");
@@ -289,13 +292,13 @@ impl World {
         let running = if self.is_running(side) { side } else { side.other() };
         let writer = if scenario == Scenario::ForeignWriter { side } else { running };
         let is_one_way = !self.is_running(running.other());
-        let has_no_transaction = self.open_since[writer as usize].is_none();
+        let has_no_transaction = self.open_since[writer].is_none();
         match (action, scenario) {
             (0..=3, _) => self.write(writer, "key", size),
             (4..=6, _) => self.copy(running, size * 2),
             (7..=8, _) => self.commit(running),
             (9, _) if has_no_transaction => {
-                self.open_since[writer as usize] = Some(self.end(writer));
+                self.open_since[writer] = Some(self.end(writer));
                 self.cluster(writer).open_transaction("t", 0);
                 self.write(writer, "key", size);
             }
@@ -336,7 +339,7 @@ fn request(home: Side, offset: i64) -> Request {
         group: "g".to_owned(),
         source: partition(),
         home,
-        offset,
+        offset: HomeOffset::new(offset),
         other_offset: None,
         passes_foreign_records: false,
         is_shared: false,
@@ -414,7 +417,10 @@ fn one_writer_at_a_time_is_exact_in_both_directions_without_a_fetch() {
         world.translate(WEST, 1_000);
         for offset in 0..=world.end(EAST) {
             let found = [world.translate(WEST, 1_000 + offset), world.translate(EAST, offset)];
-            assert_eq!(found.map(|found| (found.offset, found.is_exact)), [(offset, true), (1_000 + offset, true)]);
+            assert_eq!(
+                found.map(|found| (found.offset.get(), found.is_exact)),
+                [(offset, true), (1_000 + offset, true)]
+            );
         }
     }
     assert_eq!(world.fetches(), 0);
@@ -428,7 +434,7 @@ fn only_a_group_between_records_that_have_crossed_repeats_some() {
     world.write_and_copy(EAST, 2);
     world.write_and_copy(EAST, 10);
     let found = [1_003, 1_005, 1_010].map(|offset| world.translate(WEST, offset));
-    let found = found.map(|found| (found.offset, found.repeated_max, found.is_exact, found.is_held));
+    let found = found.map(|found| (found.offset.get(), found.repeated_max, found.is_exact, found.is_held));
     assert_eq!(found, [(0, 3, false, false), (5, 0, true, false), (10, 0, true, false)]);
 }
 
@@ -442,15 +448,19 @@ fn a_group_is_held_before_records_of_another_producer_until_it_may_pass_them() {
     let requests = [
         request(WEST, 1_010),
         at_end.clone(),
-        Request { other_offset: Some(20), ..at_end.clone() },
+        Request { other_offset: Some(OtherOffset::new(20)), ..at_end.clone() },
         Request { passes_foreign_records: true, ..at_end.clone() },
     ];
-    let found =
-        Vec::from_iter(world.sync(&requests).iter().map(|found| (found.offset, found.is_held, found.repeated_max)));
+    let found = Vec::from_iter(
+        world.sync(&requests).iter().map(|found| (found.offset.get(), found.is_held, found.repeated_max)),
+    );
     assert_eq!(found, [(10, false, 0), (10, true, 10), (30, false, 0), (30, false, 0)]);
     assert_eq!(world.translate(EAST, 5).missing, 10, "west lacks them");
     world.begin(WEST, 1_020);
-    assert!(world.sync(&[Request { other_offset: Some(10), ..at_end }])[0].is_held, "with a new producer id");
+    assert!(
+        world.sync(&[Request { other_offset: Some(OtherOffset::new(10)), ..at_end }])[0].is_held,
+        "with a new producer id"
+    );
     assert!(world.translate(WEST, 1_020).is_held, "and without an offset at the target");
 }
 
@@ -464,7 +474,7 @@ fn a_group_that_stays_after_a_switch_follows_the_reverse_route() {
     assert!(world.translate(WEST, 1_150).may_improve);
     world.commit(EAST);
     let found = world.translate(WEST, 1_150);
-    assert_eq!((found.offset, found.is_exact), (150, true));
+    assert_eq!((found.offset.get(), found.is_exact), (150, true));
 }
 
 #[test]
@@ -476,7 +486,7 @@ fn a_group_learns_how_far_it_must_read_to_pass_settled_records() {
     world.write(WEST, "forgotten", 25);
     world.flow(WEST).stranded.entry(Partition(0)).or_default().settled_until = 1_135;
     let found = [40, 105, 110].map(|offset| world.translate(EAST, offset));
-    let found = found.map(|found| (found.offset, found.settled_until));
+    let found = found.map(|found| (found.offset.get(), found.settled_until.map(HomeOffset::get)));
     assert_eq!(found, [(1_040, Some(110)), (1_105, Some(110)), (1_135, None)]);
 }
 
@@ -488,9 +498,9 @@ fn copies_after_the_last_commit_of_a_failover_are_not_skipped() {
     world.copy(WEST, 3);
     world.switch(WEST);
     world.flow(WEST).stranded.entry(Partition(0)).or_default().untracked_until = 1_015;
-    assert_eq!(world.translate(WEST, 1_011).offset, 10);
-    assert_eq!(world.translate(EAST, 11).offset, 1_010);
-    assert_eq!(world.translate(WEST, 1_015).offset, 13);
+    assert_eq!(world.translate(WEST, 1_011).offset.get(), 10);
+    assert_eq!(world.translate(EAST, 11).offset.get(), 1_010);
+    assert_eq!(world.translate(WEST, 1_015).offset.get(), 13);
     let between = [world.translate(WEST, 1_011), world.translate(EAST, 11)];
     assert_eq!(between.map(|found| (found.is_exact, found.repeated_max)), [(false, 1); 2]);
 }
@@ -501,16 +511,16 @@ fn identical_offsets_stay_identical_at_markers_without_a_fetch() {
     world.cluster(EAST).skip_to("t", 0, 1_000);
     world.cluster(EAST).delete_records("t", 0, 1_000);
     world.begin(WEST, 1_000);
-    let progress = world.copied[0].as_mut().unwrap();
+    let progress = world.copied[WEST].as_mut().unwrap();
     progress.offset_syncs = progress.offset_syncs.with_identical_offsets(true);
     for _ in 0..3 {
-        for cluster in &world.clusters {
-            cluster.append_control("t", 0);
+        for side in Side::BOTH {
+            world.cluster(side).append_control("t", 0);
         }
         world.write_and_copy(WEST, 2);
     }
     for offset in 1_000..=1_009 {
-        assert_eq!(SIDES.map(|home| world.translate(home, offset).offset), [offset; 2]);
+        assert_eq!(Side::BOTH.map(|home| world.translate(home, offset).offset.get()), [offset; 2]);
     }
     assert_eq!(world.fetches(), 0);
 }
@@ -527,7 +537,7 @@ fn a_group_that_stays_after_a_failback_skips_nothing_near_late_copies() {
     world.write_and_copy(EAST, 4);
     world.switch(EAST);
     // East has the late copies at 12..15, and west has their originals at 1010..1013.
-    assert_eq!([11, 13, 16].map(|offset| world.translate(EAST, offset).offset), [1_010, 1_011, 1_016]);
+    assert_eq!([11, 13, 16].map(|offset| world.translate(EAST, offset).offset.get()), [1_010, 1_011, 1_016]);
 }
 
 #[test]
@@ -543,7 +553,7 @@ fn a_group_fails_back_to_the_originals_of_unread_late_copies() {
     world.copy(EAST, 3);
     world.switch(EAST);
     let filter = BatchFilter { producers: vec![syncs.producer], from_offset: 1_010, ..BatchFilter::default() };
-    world.flows.filters[WEST as usize].insert(partition(), filter);
+    world.flows.filters[WEST].insert(partition(), filter);
     let checkpoint = Checkpoint {
         next_offset: NextOffset(10),
         source_end: OptionalOffset::NONE,
@@ -553,9 +563,9 @@ fn a_group_fails_back_to_the_originals_of_unread_late_copies() {
     world.flow(EAST).checkpoints.insert(Partition(0), checkpoint);
     world.flow(EAST).stranded.entry(Partition(0)).or_default().untracked_until = 13;
     world.write_and_copy(WEST, 4);
-    world.committed[EAST as usize].clear();
+    world.committed[EAST].clear();
     let found = [1_011, 1_014, 1_016].map(|offset| world.translate(WEST, offset));
-    assert_eq!(found.map(|found| (found.offset, found.is_exact)), [(10, false), (10, false), (16, true)]);
+    assert_eq!(found.map(|found| (found.offset.get(), found.is_exact)), [(10, false), (10, false), (16, true)]);
 }
 
 #[test]
@@ -568,9 +578,9 @@ fn a_mirror_holds_a_group_unless_it_can_be_another_route() {
     world.cluster(EAST).append_copy("t", 0, &record, mirror);
     world.write(EAST, "key", 1);
     world.write_and_copy(WEST, 5);
-    assert_eq!(world.translate(WEST, 1_010).offset, 5);
+    assert_eq!(world.translate(WEST, 1_010).offset.get(), 5);
     world.topic().other_routes = OtherRoutes::Batches;
-    assert_eq!(world.translate(WEST, 1_010).offset, 6, "the application still holds it");
+    assert_eq!(world.translate(WEST, 1_010).offset.get(), 6, "the application still holds it");
 }
 
 #[test]
@@ -582,13 +592,13 @@ fn records_that_a_removed_route_has_copied_hold_only_a_group_that_may_need_them(
     world.write_and_copy(WEST, 5);
     world.topic().opposite = None;
     world.topic().is_two_way = false;
-    world.topic().own.copied_back.insert(Partition(0), 0..10);
-    world.copied[EAST as usize] = None;
-    world.committed[EAST as usize].clear();
+    world.topic().own.copied_back.insert(Partition(0), TargetOffset::range(0..10));
+    world.copied[EAST] = None;
+    world.committed[EAST].clear();
     world.write(EAST, "forgotten", 1);
     world.write_and_copy(WEST, 5);
     let found = [1_003, 1_008, 1_015].map(|offset| world.translate(WEST, offset));
-    assert_eq!(found.map(|found| (found.offset, found.is_held)), [(0, true), (8, false), (10, true)]);
+    assert_eq!(found.map(|found| (found.offset.get(), found.is_held)), [(0, true), (8, false), (10, true)]);
 }
 
 #[test]
@@ -602,7 +612,7 @@ fn the_last_copies_of_a_rolling_failover_count_while_the_reverse_route_is_behind
     world.flow(WEST).stranded.entry(Partition(0)).or_default().untracked_until = 1_003;
     world.copy(EAST, 5);
     world.commit(EAST);
-    assert_eq!(world.translate(EAST, 4).offset, 1_000);
+    assert_eq!(world.translate(EAST, 4).offset.get(), 1_000);
 }
 
 #[test]
@@ -613,7 +623,7 @@ fn records_from_before_the_route_are_counted_unless_they_are_deleted_or_expected
     world.begin(WEST, 1_000);
     world.write_and_copy(WEST, 10);
     let found = world.translate(WEST, 1_005);
-    assert_eq!((found.offset, found.preexisting_offsets, found.skip_reason), (12, 7, None));
+    assert_eq!((found.offset.get(), found.preexisting_offsets, found.skip_reason), (12, 7, None));
     world.cluster(EAST).delete_records("t", 0, 4);
     assert_eq!(world.translate(WEST, 1_005).preexisting_offsets, 3);
     world.flow(WEST).is_takeover = true;
@@ -624,22 +634,22 @@ fn records_from_before_the_route_are_counted_unless_they_are_deleted_or_expected
 fn a_new_copy_with_the_producer_id_of_a_lost_one_does_not_use_its_offset_syncs() {
     let mut world = World::new(RuleHistory::default());
     world.flow(WEST).copy_epoch = Some(Epoch(1));
-    let start = world.copied[WEST as usize].clone();
+    let start = world.copied[WEST].clone();
     world.write_and_copy(WEST, 10);
-    assert_eq!(world.translate(WEST, 1_010).offset, 10);
+    assert_eq!(world.translate(WEST, 1_010).offset.get(), 10);
 
     world.cluster(WEST).compact_away("t", 0, 1_003);
     world.cluster(EAST).delete_topic("t");
     world.cluster(EAST).create_topic("t", 1);
-    world.copied[WEST as usize] = start;
+    world.copied[WEST] = start;
     world.flow(WEST).copy_epoch = Some(Epoch(2));
     world.write_and_copy(WEST, 20);
     // Both offset syncs of the commit are consistent with the end of the lost copy.
     let syncs = world.syncs(WEST);
-    world.copied[WEST as usize].as_mut().unwrap().offset_syncs =
+    world.copied[WEST].as_mut().unwrap().offset_syncs =
         OffsetSyncs::between(syncs.producer, syncs.first(), syncs.newest(), None);
     world.commit(WEST);
-    assert_eq!(world.translate(WEST, 1_010).offset, 9);
+    assert_eq!(world.translate(WEST, 1_010).offset.get(), 9);
 }
 
 #[test]
@@ -649,7 +659,7 @@ fn a_move_learns_why_foreign_records_can_have_been_passed() {
     world.write(EAST, "key", 3);
     world.write_and_copy(WEST, 10);
     world.cluster(EAST).set_denied("t", true, false);
-    let moving = [Request { other_offset: Some(23), is_thorough: true, ..request(WEST, 1_020) }];
+    let moving = [Request { other_offset: Some(OtherOffset::new(23)), is_thorough: true, ..request(WEST, 1_020) }];
     assert_eq!(world.sync(&moving)[0].skip_reason, Some(SkipReason::ReadDenied));
     world.topic().other_routes = OtherRoutes::Records;
     assert_eq!(world.sync(&moving)[0].skip_reason, Some(SkipReason::SeveralRoutes));
@@ -664,11 +674,11 @@ fn an_offset_sync_that_passes_left_out_batches_causes_no_fetch() {
     world.write_and_copy(WEST, 20);
     world.translate(WEST, 1_000);
     world.write_and_copy(EAST, 20);
-    let progress = world.copied[WEST as usize].as_mut().unwrap();
+    let progress = world.copied[WEST].as_mut().unwrap();
     progress.next_offset = 1_040;
     progress.offset_syncs.advance_to(OffsetSync { source: 1_040, sequence: 20, target: 20 });
     progress.offset_syncs.set_next_copy_from(40);
     world.commit(WEST);
-    assert_eq!([1_019, 1_030].map(|offset| world.translate(WEST, offset).offset), [19, 30]);
+    assert_eq!([1_019, 1_030].map(|offset| world.translate(WEST, offset).offset.get()), [19, 30]);
     assert_eq!(world.fetches(), 0);
 }

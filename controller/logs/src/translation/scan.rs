@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use common::batch_filter::BatchFilter;
+use common::by_side::BySide;
 use common::ids::TopicPartition;
-use common::offset_syncs::{OffsetSync, is_computed};
+use common::offset_syncs::is_computed;
 use common::reason::Side;
 use kafka_core::batch::{Batch, Damaged, Header, ProducerSequence, RawRecord};
 use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
@@ -19,6 +20,7 @@ use kafka_core::transform::{IdComparison, Transform};
 use tokio_util::bytes::BytesMut;
 
 use super::log_index::CopyMatcher;
+use super::offset::{Offset, Role, SideRole, Source, SourceOffset, TargetOffset, TypedSync, untyped};
 use super::offset_map::OffsetMap;
 use super::response_cache::ResponseCache;
 use super::run::Run;
@@ -43,14 +45,13 @@ pub(crate) struct Scanner<'a> {
     index: usize,
     source: &'a TopicPartition,
     target: &'a TopicPartition,
-    /// Indexed by `Side`.
-    caches: [ResponseCache; 2],
+    caches: BySide<ResponseCache>,
     /// What the current count or comparison has read. Cached batches count, because each pass decodes them again.
     bytes: u64,
     /// The last timestamp that was looked up at the target, and its offset.
-    last_time_lookup: Option<(i64, i64)>,
+    last_time_lookup: Option<(i64, TargetOffset)>,
     /// The source offsets to translate, in ascending order.
-    pub requested: Vec<i64>,
+    pub requested: Vec<SourceOffset>,
     /// The side that has the originals.
     origin: Side,
     /// The producer id of the copies, and the offset from which they have it. `None` if the cluster hides it.
@@ -71,20 +72,28 @@ pub(crate) struct Scanner<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Match {
     /// The first record that both clusters have is at these offsets.
-    At { source: i64, target: i64 },
+    At { source: SourceOffset, target: TargetOffset },
     /// The target has none of the records.
     None,
     /// The search has reached `BYTES_MAX` without a match.
     Unknown,
 }
 
-/// The result of a count.
+/// Kafka's `message.timestamp.type`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct RecordCount {
+pub(crate) enum TimestampType {
+    CreateTime,
+    /// The cluster has replaced the timestamps.
+    LogAppendTime,
+}
+
+/// The result of a count at the cluster `C`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct RecordCount<C> {
     /// The number of records that a `read_committed` consumer receives, and that the filter keeps.
     pub records: u64,
     /// The offset at which the count ended. It is before the requested end if a limit on bytes or time was reached.
-    pub until: i64,
+    pub until: Offset<C>,
     /// Whether `records` can be too low: the log has lost records, or has some that may have been left out.
     pub has_gaps: bool,
     /// Whether it has skipped the requested number of records, and `until` is the offset of the next one.
@@ -116,8 +125,9 @@ impl<'a> Scanner<'a> {
     pub fn use_map(&mut self, offset_map: &OffsetMap) -> Result<(), Error> {
         self.origin = if offset_map.is_reversed { Side::Target } else { Side::Source };
         if !offset_map.hides_sequences {
-            let from =
-                offset_map.first_sync().map(|first| if offset_map.is_reversed { first.source } else { first.target });
+            let from = offset_map
+                .first_sync()
+                .map(|first| if offset_map.is_reversed { first.source.get() } else { first.target.get() });
             self.producer = from.map(|from| (offset_map.producer, from));
             self.copies.clone_from(&offset_map.copies);
         }
@@ -133,32 +143,32 @@ impl<'a> Scanner<'a> {
     }
 
     /// Counts the records in a range of source offsets.
-    pub async fn count(&mut self, offsets: Range<i64>) -> Result<RecordCount, Error> {
-        self.count_records(Side::Source, offsets, u64::MAX, false).await
+    pub async fn count(&mut self, offsets: Range<SourceOffset>) -> Result<RecordCount<Source>, Error> {
+        self.count_records(offsets, u64::MAX, false).await
     }
 
     /// For a caller that can continue a partial count later, unless it has gaps. So this count also ends if the run is
     /// overdue, or if a fetch after the first one fails.
-    pub async fn count_until_overdue(&mut self, offsets: Range<i64>) -> Result<RecordCount, Error> {
-        self.count_records(Side::Source, offsets, u64::MAX, true).await
+    pub async fn count_until_overdue(&mut self, offsets: Range<SourceOffset>) -> Result<RecordCount<Source>, Error> {
+        self.count_records(offsets, u64::MAX, true).await
     }
 
     /// Counts the route's records at either side, and ends at the one that follows `records_max`. For `is_resumable`, see
     /// `count_until_overdue`.
-    pub async fn count_records(
+    pub async fn count_records<C: SideRole>(
         &mut self,
-        side: Side,
-        offsets: Range<i64>,
+        offsets: Range<Offset<C>>,
         records_max: u64,
         is_resumable: bool,
-    ) -> Result<RecordCount, Error> {
+    ) -> Result<RecordCount<C>, Error> {
+        let side = C::SIDE;
         let Range { start: from, end: to } = offsets;
         self.bytes = 0;
         let mut count = RecordCount::at(from);
-        let mut cursor = BatchCursor::new(from..to);
+        let mut cursor = BatchCursor::new(untyped(from..to));
         let fetch_end = match side {
-            Side::Source => self.read_ahead_end(to),
-            Side::Target => to,
+            Side::Source => self.read_ahead_end(SourceOffset::new(to.get())).get(),
+            Side::Target => to.get(),
         };
         let keeps_all = Transform::default();
         while !cursor.is_at_end() && self.bytes < BYTES_MAX {
@@ -184,7 +194,7 @@ impl<'a> Scanner<'a> {
                     }
                 }
                 count.has_gaps |= is_visible && header.records == 0;
-                count.until = header.next_offset();
+                count.until = Offset::new(header.next_offset());
             }
             // Compaction can have removed the last offsets of the range.
             count.skip_gap(cursor.position());
@@ -223,11 +233,11 @@ impl<'a> Scanner<'a> {
     pub async fn find_sequence(
         &mut self,
         wanted: ProducerSequence,
-        from: OffsetSync,
-        to: OffsetSync,
-    ) -> Result<i64, Error> {
+        from: TypedSync,
+        to: TypedSync,
+    ) -> Result<TargetOffset, Error> {
         let extrapolate_from =
-            |sync: OffsetSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
+            |sync: TypedSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
         // The record is in `first..=last`. It is at `first` unless other producers have written to the partition.
         let first = extrapolate_from(from);
         let last = extrapolate_from(to);
@@ -235,9 +245,10 @@ impl<'a> Scanner<'a> {
             return Ok(first);
         }
         // The range is open, because a batch after the second offset sync also shows where the sequence is.
-        let mut cursor = BatchCursor::new(first..i64::MAX);
-        while cursor.position() < to.target {
-            let fetched = self.read(Side::Target, cursor.position()..to.target).await?;
+        let mut cursor = BatchCursor::new(first.get()..i64::MAX);
+        let end = to.target.get();
+        while cursor.position() < end {
+            let fetched = self.read(Side::Target, cursor.position()..end).await?;
             cursor.load(fetched);
             while let Some(LogBatch { batch, .. }) = cursor.next_loaded()? {
                 if let Some(offset) = offset_of_sequence(&batch, wanted).filter(|offset| *offset >= first) {
@@ -253,15 +264,15 @@ impl<'a> Scanner<'a> {
     pub async fn find_sequence_in_shared(
         &mut self,
         wanted: ProducerSequence,
-        from: OffsetSync,
-        to: OffsetSync,
-    ) -> Result<i64, Error> {
+        from: TypedSync,
+        to: TypedSync,
+    ) -> Result<TargetOffset, Error> {
         let last = to.target - to.sequence.abs_diff(wanted.sequence).cast_signed();
         if to.target.abs_diff(from.target) == to.sequence.abs_diff(from.sequence) {
             return Ok(last);
         }
-        let mut cursor = BatchCursor::new(last..last + 1);
-        cursor.load(self.read(Side::Target, last..to.target).await?);
+        let mut cursor = BatchCursor::new(untyped(last..last + 1));
+        cursor.load(self.read(Side::Target, untyped(last..to.target)).await?);
         let candidate = cursor.next_loaded()?;
         if candidate.is_some_and(|candidate| offset_of_sequence(&candidate.batch, wanted) == Some(last)) {
             return Ok(last);
@@ -273,25 +284,26 @@ impl<'a> Scanner<'a> {
     /// clusters must have the records in the same order.
     pub async fn find_record(
         &mut self,
-        mut source_offsets: Range<i64>,
-        target_offsets: Range<i64>,
+        mut source_offsets: Range<SourceOffset>,
+        target_offsets: Range<TargetOffset>,
     ) -> Result<Match, Error> {
         if target_offsets.is_empty() {
             return Ok(Match::None);
         }
         self.bytes = 0;
-        let ignores_timestamps = match self.origin {
-            Side::Source => self.has_append_time(Side::Target, target_offsets.clone()).await?,
-            Side::Target => self.has_append_time(Side::Source, source_offsets.clone()).await?,
+        let timestamps_of_copies = match self.origin {
+            Side::Source => self.fetch_timestamp_type(target_offsets.clone()).await?,
+            Side::Target => self.fetch_timestamp_type(source_offsets.clone()).await?,
         };
+        let ignores_timestamps = timestamps_of_copies == TimestampType::LogAppendTime;
         loop {
             let mut candidates = BTreeMap::new();
             let mut memory = self.run.reader.hold(0);
             let source_fits_limit = self
-                .each_record(Side::Source, source_offsets.clone(), |record| {
-                    candidates.entry(record.fingerprint(ignores_timestamps)).or_insert(record.offset);
+                .each_record(source_offsets.clone(), |offset, record| {
+                    candidates.entry(record.fingerprint(ignores_timestamps)).or_insert(offset);
                     memory.resize(candidates.len() * CANDIDATE_BYTES);
-                    source_offsets.start = record.offset + 1;
+                    source_offsets.start = offset + 1;
                     candidates.len() < CANDIDATES_MAX
                 })
                 .await?;
@@ -304,8 +316,8 @@ impl<'a> Scanner<'a> {
             }
             let mut found = None;
             let target_fits_limit = self
-                .each_record(Side::Target, target_offsets.clone(), |record| {
-                    let at = |source: &i64| Match::At { source: *source, target: record.offset };
+                .each_record(target_offsets.clone(), |offset, record| {
+                    let at = |source: &SourceOffset| Match::At { source: *source, target: offset };
                     found = candidates.get(&record.fingerprint(ignores_timestamps)).map(at);
                     found.is_none()
                 })
@@ -319,11 +331,12 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Whether these target offsets have the key of each of these source records. False if a limit ends the search.
-    pub async fn has_all_keys(
+    /// Searches these target offsets for the key of each of these source records. False if one is missing, or if a limit
+    /// ends the search.
+    pub async fn find_all_keys(
         &mut self,
-        source_offsets: Range<i64>,
-        target_offsets: Range<i64>,
+        source_offsets: Range<SourceOffset>,
+        target_offsets: Range<TargetOffset>,
     ) -> Result<bool, Error> {
         self.bytes = 0;
         let key_of = |raw: &RawRecord<'_>| raw.read(|record| record.key.map(<[u8]>::to_vec)).flatten();
@@ -331,10 +344,11 @@ impl<'a> Scanner<'a> {
         let mut memory = self.run.reader.hold(0);
         let mut key_bytes = 0;
         let source_fits_limit = self
-            .each_record(Side::Source, source_offsets, |record| {
+            .each_record(source_offsets, |_, record| {
                 let key = key_of(record);
                 let bytes = CANDIDATE_BYTES + key.as_ref().map_or(0, Vec::len);
-                if keys.insert(key) {
+                let is_new = keys.insert(key);
+                if is_new {
                     key_bytes += bytes;
                     memory.resize(key_bytes);
                 }
@@ -344,7 +358,7 @@ impl<'a> Scanner<'a> {
         if !source_fits_limit || keys.len() >= CANDIDATES_MAX || keys.contains(&None) {
             return Ok(false);
         }
-        self.each_record(Side::Target, target_offsets, |record| {
+        self.each_record(target_offsets, |_, record| {
             keys.remove(&key_of(record));
             !keys.is_empty()
         })
@@ -354,14 +368,17 @@ impl<'a> Scanner<'a> {
 
     /// The lowest timestamp of the first `CANDIDATES_MAX` source records in a range. `None` if no record was found,
     /// or if they are copies with other timestamps than their originals.
-    pub async fn min_timestamp(&mut self, offsets: Range<i64>) -> Result<Option<i64>, Error> {
-        if self.origin == Side::Target && self.has_append_time(Side::Source, offsets.clone()).await? {
-            return Ok(None);
+    pub async fn min_timestamp(&mut self, offsets: Range<SourceOffset>) -> Result<Option<i64>, Error> {
+        if self.origin == Side::Target {
+            let timestamp_type = self.fetch_timestamp_type(offsets.clone()).await?;
+            if timestamp_type == TimestampType::LogAppendTime {
+                return Ok(None);
+            }
         }
         self.bytes = 0;
         let mut lowest = i64::MAX;
         let mut records = 0_usize;
-        self.each_record(Side::Source, offsets, |record| {
+        self.each_record(offsets, |_, record| {
             lowest = lowest.min(record.timestamp_ms);
             records += 1;
             records < CANDIDATES_MAX
@@ -371,50 +388,56 @@ impl<'a> Scanner<'a> {
     }
 
     /// A target offset before which all records have earlier timestamps.
-    pub async fn offset_for_time(&mut self, time: i64) -> Result<i64, Error> {
+    pub async fn offset_for_time(&mut self, time: i64) -> Result<TargetOffset, Error> {
         let offset = match self.cached_offset_for_time(time) {
             Some(offset) => offset,
-            None => self.run.offsets_for_times.get((self.target.clone(), time)).await?.0,
+            None => TargetOffset::new(self.run.offsets_for_times.get((self.target.clone(), time)).await?.0),
         };
         self.last_time_lookup = Some((time, offset));
         Ok(offset)
     }
 
     /// Continues from the result for an earlier timestamp, as far as the cached responses reach.
-    fn cached_offset_for_time(&self, time: i64) -> Option<i64> {
+    fn cached_offset_for_time(&self, time: i64) -> Option<TargetOffset> {
         let (_, from) = self.last_time_lookup.filter(|(earlier, _)| *earlier <= time)?;
-        let mut cursor = BatchCursor::new(from..i64::MAX);
+        let mut cursor = BatchCursor::new(from.get()..i64::MAX);
         loop {
-            cursor.load(self.caches[Side::Target as usize].get(cursor.position())?);
+            cursor.load(self.caches.target.get(cursor.position())?);
             while let Some(LogBatch { batch, .. }) = cursor.next_loaded().ok()? {
                 if batch.header.max_timestamp >= time {
                     // The earlier records of this batch have other timestamps, so they match no unread record.
-                    return Some(batch.header.base_offset.max(from));
+                    return Some(TargetOffset::new(batch.header.base_offset).max(from));
                 }
             }
         }
     }
 
-    /// Whether a cluster has replaced the timestamps (`LogAppendTime`), judged by the first fetched batch.
-    pub async fn has_append_time(&mut self, side: Side, mut offsets: Range<i64>) -> Result<bool, Error> {
+    /// Judges by the first fetched batch.
+    pub async fn fetch_timestamp_type<C: SideRole>(
+        &mut self,
+        offsets: Range<Offset<C>>,
+    ) -> Result<TimestampType, Error> {
+        let mut offsets = untyped(offsets);
         while !offsets.is_empty() {
-            let mut fetched = self.read(side, offsets.clone()).await?;
+            let mut fetched = self.read(C::SIDE, offsets.clone()).await?;
             if let Some(batch) = Batch::take(&mut fetched.batches) {
-                return Ok(batch.map_err(corrupt_batch_error)?.header.has_append_time());
+                let has_append_time = batch.map_err(corrupt_batch_error)?.header.has_append_time();
+                return Ok(if has_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime });
             }
             offsets.start = fetched.log_start_offset;
         }
-        Ok(false)
+        Ok(TimestampType::CreateTime)
     }
 
-    /// Calls `visit` with the comparable form of each copied record, until `visit` returns `false`. The result is
-    /// `false` only if `BYTES_MAX` has ended the scan.
-    async fn each_record(
+    /// Calls `visit` with the offset and the comparable form of each copied record, until `visit` returns `false`. The
+    /// result is `false` only if `BYTES_MAX` has ended the scan.
+    async fn each_record<C: SideRole>(
         &mut self,
-        side: Side,
-        offsets: Range<i64>,
-        mut visit: impl FnMut(&RawRecord<'_>) -> bool,
+        offsets: Range<Offset<C>>,
+        mut visit: impl FnMut(Offset<C>, &RawRecord<'_>) -> bool,
     ) -> Result<bool, Error> {
+        let side = C::SIDE;
+        let offsets = untyped(offsets);
         let mut cursor = BatchCursor::new(offsets.clone());
         let mut buffer = BytesMut::new();
         while !cursor.is_at_end() {
@@ -440,7 +463,9 @@ impl<'a> Scanner<'a> {
                         IdComparison::Ignore,
                         &mut buffer,
                     );
-                    let wants_more = record.map_err(corrupt_batch_error)?.is_none_or(|record| visit(&record));
+                    let wants_more = record
+                        .map_err(corrupt_batch_error)?
+                        .is_none_or(|record| visit(Offset::new(record.offset), &record));
                     if !wants_more {
                         return Ok(true);
                     }
@@ -451,14 +476,14 @@ impl<'a> Scanner<'a> {
     }
 
     /// Extends a range of the source over the requested offsets that follow it closely.
-    fn read_ahead_end(&self, end: i64) -> i64 {
+    fn read_ahead_end(&self, end: SourceOffset) -> SourceOffset {
         self.requested.iter().fold(end, |end, &next| if next - end <= READ_AHEAD_OFFSETS { end.max(next) } else { end })
     }
 
     /// Like `Reader::read`, but a cached response can begin with batches before the offsets.
     async fn read(&mut self, side: Side, offsets: Range<i64>) -> Result<Fetched, Error> {
         let offset = offsets.start;
-        if let Some(fetched) = self.caches[side as usize].get(offset) {
+        if let Some(fetched) = self.caches[side].get(offset) {
             return Ok(fetched);
         }
         self.run.check_turn(self.index)?;
@@ -467,18 +492,19 @@ impl<'a> Scanner<'a> {
             Side::Target => self.target,
         };
         let fetched = self.run.reader.read(self.route_side(side), partition, offsets).await?;
-        self.caches[side as usize].insert(offset, &fetched, self.run.cache_bytes());
+        self.caches[side].insert(offset, &fetched, self.run.cache_bytes());
         Ok(fetched)
     }
 }
 
-impl RecordCount {
-    pub fn at(offset: i64) -> Self {
+impl<C: Role> RecordCount<C> {
+    pub fn at(offset: Offset<C>) -> Self {
         Self { records: 0, until: offset, has_gaps: false, is_at_record: false }
     }
 
     /// Advances to `offset`. Any offsets that this skips are missing in the log.
     fn skip_gap(&mut self, offset: i64) {
+        let offset = Offset::new(offset);
         if offset > self.until {
             self.has_gaps = true;
             self.until = offset;
@@ -486,13 +512,19 @@ impl RecordCount {
     }
 
     /// Adds the records of a batch that have offsets in `self.until..end`. It is decompressed only for gaps or a filter.
-    fn add_records(&mut self, batch: &Batch, end: i64, records_max: u64, transform: &Transform) -> Result<(), Damaged> {
-        let offsets = self.until..batch.header.next_offset().min(end);
+    fn add_records(
+        &mut self,
+        batch: &Batch,
+        end: Offset<C>,
+        records_max: u64,
+        transform: &Transform,
+    ) -> Result<(), Damaged> {
+        let offsets = self.until.get()..batch.header.next_offset().min(end.get());
         if batch.header.is_gapless() && !transform.has_filter() {
             let available = u64::try_from(offsets.end - offsets.start).unwrap_or(0);
             let records = available.min(records_max - self.records);
             self.records += records;
-            self.until += records.cast_signed();
+            self.until = self.until + records.cast_signed();
             self.is_at_record = records < available;
             return Ok(());
         }
@@ -501,7 +533,7 @@ impl RecordCount {
             let record = record?;
             if offsets.contains(&record.offset) && transform.keeps(&record)? {
                 if self.records == records_max {
-                    self.until = record.offset;
+                    self.until = Offset::new(record.offset);
                     self.is_at_record = true;
                     break;
                 }
@@ -513,13 +545,13 @@ impl RecordCount {
 }
 
 /// Computes the offset of a sequence from a batch of the same producer that contains or follows that sequence.
-fn offset_of_sequence(batch: &Batch, wanted: ProducerSequence) -> Option<i64> {
+fn offset_of_sequence(batch: &Batch, wanted: ProducerSequence) -> Option<TargetOffset> {
     let header = &batch.header;
     if header.producer != wanted.producer || header.is_control() {
         return None;
     }
     let distance = wanted.distance_from(header.base_sequence);
-    (distance <= header.last_offset_delta).then(|| header.base_offset + i64::from(distance))
+    (distance <= header.last_offset_delta).then(|| TargetOffset::new(header.base_offset + i64::from(distance)))
 }
 
 fn corrupt_batch_error(error: Damaged) -> Error {

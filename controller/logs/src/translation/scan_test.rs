@@ -3,6 +3,7 @@ use std::time::{Duration, Instant};
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, TopicName};
+use common::offset_syncs::OffsetSync;
 use kafka_core::batch::{Aborted, Builder, Codec, RawRecord, SequencedBatch};
 use kafka_core::client::Clients;
 use kafka_core::client::batches::{BatchClient, Event, FetchPosition, RequestId};
@@ -134,8 +135,8 @@ fn only_records_that_consumers_see_are_counted() {
     let count = |aborted: &[Aborted], from: i64, to: i64| {
         let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), empty_responses: 3, ..Logs::default() };
         let RecordCount { records, until, has_gaps, .. } =
-            scan(logs, async |scanner| scanner.count(from..to).await).unwrap();
-        assert_eq!(until, to);
+            scan(logs, async |scanner| scanner.count(SourceOffset::range(from..to)).await).unwrap();
+        assert_eq!(until.get(), to);
         (records, has_gaps)
     };
     assert_eq!(count(&[], 0, 9), (8, false), "without the end of the transaction");
@@ -155,21 +156,21 @@ fn a_sequence_is_found_between_records_of_others_and_after_compaction() {
         sequenced(15, "de", OURS, 3),
         sequenced(20, "h", OURS, 7),
     ];
-    let before = OffsetSync { source: 0, sequence: 0, target: 10 };
-    let after = OffsetSync { source: 8, sequence: 8, target: 21 };
+    let before = TypedSync::new(OffsetSync { source: 0, sequence: 0, target: 10 });
+    let after = TypedSync::new(OffsetSync { source: 8, sequence: 8, target: 21 });
     let find = |sequence| {
         let wanted = ProducerSequence { producer: OURS, sequence };
         scan(logs(Vec::new(), target.clone()), async |scanner| scanner.find_sequence(wanted, before, after).await)
             .unwrap()
     };
-    let found: Vec<i64> = (0..9).map(find).collect();
+    let found: Vec<i64> = (0..9).map(find).map(TargetOffset::get).collect();
     assert_eq!(found, [10, 11, 12, 15, 16, 18, 19, 20, 21], "the records 5 and 6 are gone");
     for (sequence, expected) in (0..8).zip(found) {
         let wanted = ProducerSequence { producer: OURS, sequence };
         let found = scan(logs(Vec::new(), target.clone()), async |scanner| {
             scanner.find_sequence_in_shared(wanted, before, after).await
         });
-        assert_eq!(found, Ok(expected));
+        assert_eq!(found, Ok(TargetOffset::new(expected)));
     }
 }
 
@@ -178,33 +179,43 @@ fn the_next_record_that_both_sides_have_is_found() {
     let source = vec![batch(0, "abcde", |_| ())];
     let target = vec![batch(100, "xab", |_| ()), batch(103, "de", |_| ())];
     let find = |from: i64| {
-        scan(logs(source.clone(), target.clone()), async |scanner| scanner.find_record(from..5, 100..105).await)
-            .unwrap()
+        scan(logs(source.clone(), target.clone()), async |scanner| {
+            scanner.find_record(SourceOffset::range(from..5), TargetOffset::range(100..105)).await
+        })
+        .unwrap()
     };
-    let at = |source, target| Match::At { source, target };
+    let at = |source, target| Match::At { source: SourceOffset::new(source), target: TargetOffset::new(target) };
     assert_eq!([0, 1, 2, 3, 4, 5].map(find), [at(0, 101), at(1, 102), at(3, 103), at(3, 103), at(4, 104), Match::None]);
     let target = vec![batch(100, "bcd", |header| {
         header.attributes = 1 << 3;
         header.max_timestamp = 99;
     })];
-    let found = scan(logs(source.clone(), target), async |scanner| scanner.find_record(2..5, 100..103).await);
+    let found = scan(logs(source.clone(), target), async |scanner| {
+        scanner.find_record(SourceOffset::range(2..5), TargetOffset::range(100..103)).await
+    });
     assert_eq!(found, Ok(at(2, 101)), "the target has set other timestamps");
-    assert_eq!(scan(logs(source, Vec::new()), async |scanner| scanner.min_timestamp(2..5).await), Ok(Some(7)));
+    assert_eq!(
+        scan(logs(source, Vec::new()), async |scanner| scanner.min_timestamp(SourceOffset::range(2..5)).await),
+        Ok(Some(7))
+    );
 }
 
 #[test]
 fn what_cannot_be_read_is_an_error_and_not_the_end() {
     let log = vec![sequenced(0, "abcde", OURS, 0)];
-    let before = OffsetSync { source: 0, sequence: 0, target: 0 };
-    let after = OffsetSync { source: 9, sequence: 9, target: 10 };
+    let before = TypedSync::new(OffsetSync { source: 0, sequence: 0, target: 0 });
+    let after = TypedSync::new(OffsetSync { source: 9, sequence: 9, target: 10 });
     for (empty_responses, why) in [(usize::MAX, "remote.fetch.max.wait.ms"), (0, "it now ends at offset 5")] {
         let logs = || Logs { source: log.clone(), target: log.clone(), empty_responses, ..Logs::default() };
         let wanted = ProducerSequence { producer: OURS, sequence: if empty_responses > 0 { 2 } else { 7 } };
         let errors = [
-            scan(logs(), async |scanner| scanner.count(0..9).await).unwrap_err(),
+            scan(logs(), async |scanner| scanner.count(SourceOffset::range(0..9)).await).unwrap_err(),
             scan(logs(), async |scanner| scanner.find_sequence(wanted, before, after).await).unwrap_err(),
-            scan(logs(), async |scanner| scanner.find_record(0..9, 0..9).await).unwrap_err(),
-            scan(logs(), async |scanner| scanner.min_timestamp(0..9).await).unwrap_err(),
+            scan(logs(), async |scanner| {
+                scanner.find_record(SourceOffset::range(0..9), TargetOffset::range(0..9)).await
+            })
+            .unwrap_err(),
+            scan(logs(), async |scanner| scanner.min_timestamp(SourceOffset::range(0..9)).await).unwrap_err(),
         ];
         assert!(errors.iter().all(|error| error.text.contains(why)), "{errors:?}");
     }
@@ -214,7 +225,8 @@ fn what_cannot_be_read_is_an_error_and_not_the_end() {
 fn only_the_oldest_searches_continue_in_an_overdue_run() {
     for (older, expected) in [(3, Ok(2)), (1_024, Err(ErrorKind::BudgetExhausted))] {
         let logs = logs(vec![batch(0, "ab", |_| ())], Vec::new());
-        let count = scan_behind(older, Duration::ZERO, logs, async |scanner| scanner.count(0..2).await);
+        let count =
+            scan_behind(older, Duration::ZERO, logs, async |scanner| scanner.count(SourceOffset::range(0..2)).await);
         assert_eq!(count.map(|count| count.records).map_err(|error| error.kind), expected);
     }
 }

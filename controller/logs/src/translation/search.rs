@@ -5,14 +5,13 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
-use common::offset_syncs::OffsetSync;
-use common::reason::Side;
 use kafka_core::batch::ProducerSequence;
 use kafka_core::error::{Error, ErrorKind};
 
+use super::offset::{Source, SourceOffset, TargetOffset, TypedSync};
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::Run;
-use super::scan::{Filters, Match, RecordCount, Scanner};
+use super::scan::{Filters, Match, RecordCount, Scanner, TimestampType};
 use super::translate::{Translation, TranslationRequest};
 
 /// How often a comparison is repeated, because compaction can change its result.
@@ -37,7 +36,7 @@ pub(crate) enum Method {
 pub struct Outcome {
     pub partition: TopicPartition,
     /// By source offset; see `Search::translate`.
-    pub results: Vec<(i64, Option<SearchResult>)>,
+    pub results: Vec<(SourceOffset, Option<SearchResult>)>,
     /// Why the other offsets have no entry.
     pub error: Option<Error>,
 }
@@ -74,7 +73,7 @@ impl PartitionSearch<'_> {
         self,
         search: &mut Search<'_>,
         method: Method,
-        results: &mut Vec<(i64, Option<SearchResult>)>,
+        results: &mut Vec<(SourceOffset, Option<SearchResult>)>,
     ) -> Result<(), Error> {
         let Self { requests, offset_map } = self;
         search.scanner.use_map(offset_map)?;
@@ -126,8 +125,8 @@ impl Search<'_> {
         &mut self,
         request: &TranslationRequest,
         offset_map: &mut OffsetMap,
-        before: OffsetSync,
-        after: OffsetSync,
+        before: TypedSync,
+        after: TypedSync,
     ) -> Result<Option<SearchResult>, Error> {
         let mut count = RecordCount::at(before.source);
         if before.sequence < after.sequence {
@@ -150,12 +149,12 @@ impl Search<'_> {
             Some(after) => self.scanner.find_sequence_in_shared(producer_sequence, before, after).await?,
             None => {
                 // The next copy does not exist yet. Until it does, this offset sync gives the result.
-                offset_map.add(OffsetSync { source: count.until, sequence, target: after.target });
+                offset_map.add(TypedSync { source: count.until, sequence, target: after.target });
                 return Ok(None);
             }
         };
         if count.until > before.source {
-            offset_map.add(OffsetSync { source: count.until, sequence, target: offset });
+            offset_map.add(TypedSync { source: count.until, sequence, target: offset });
         }
         Ok((count.until == request.source_offset)
             .then_some(SearchResult { translation: Translation::at(offset), refresh_at: None }))
@@ -167,8 +166,8 @@ impl Search<'_> {
         &mut self,
         request: &TranslationRequest,
         offset_map: &mut OffsetMap,
-        before: OffsetSync,
-        after: OffsetSync,
+        before: TypedSync,
+        after: TypedSync,
     ) -> Result<Option<SearchResult>, Error> {
         let read = self.skip_at_source(before, after, request.source_offset, u64::MAX).await?;
         let earliest = before.target + read.records.cast_signed();
@@ -178,12 +177,12 @@ impl Search<'_> {
         let sequence = before.sequence + read.records;
         let next = if sequence < after.sequence || request.is_shared { offset_map.sync_after(sequence) } else { None };
         let Some(next) = next else {
-            offset_map.add(OffsetSync { source: request.source_offset, ..after });
+            offset_map.add(TypedSync { source: request.source_offset, ..after });
             return Ok(None);
         };
-        let mut found = RecordCount { until: earliest, is_at_record: true, ..read };
+        let mut found = RecordCount { records: read.records, is_at_record: true, ..RecordCount::at(earliest) };
         if next.target.abs_diff(before.target) != next.sequence - before.sequence {
-            found = self.scanner.count_records(Side::Target, before.target..next.target, read.records, true).await?;
+            found = self.scanner.count_records(before.target..next.target, read.records, true).await?;
         }
         if found.has_gaps || !found.is_at_record && found.until >= next.target {
             return self.compare_between(request, earliest, next).await.map(SearchResult::compared).map(Some);
@@ -194,7 +193,7 @@ impl Search<'_> {
         }
         if matching.records == found.records && !matching.has_gaps {
             let sequence = before.sequence + found.records;
-            offset_map.add(OffsetSync { source: matching.until, sequence, target: found.until });
+            offset_map.add(TypedSync { source: matching.until, sequence, target: found.until });
         }
         let is_complete = found.is_at_record && read.until == request.source_offset;
         Ok(is_complete.then_some(SearchResult { translation: Translation::at(found.until), refresh_at: None }))
@@ -204,11 +203,11 @@ impl Search<'_> {
     /// With `u64::MAX`, the count also ends when the run is overdue.
     async fn skip_at_source(
         &mut self,
-        before: OffsetSync,
-        after: OffsetSync,
-        end: i64,
+        before: TypedSync,
+        after: TypedSync,
+        end: SourceOffset,
         records_max: u64,
-    ) -> Result<RecordCount, Error> {
+    ) -> Result<RecordCount<Source>, Error> {
         let copied = after.sequence - before.sequence;
         if copied == 0 {
             return Ok(RecordCount::at(end));
@@ -217,15 +216,15 @@ impl Search<'_> {
             let records = end.abs_diff(before.source).min(records_max);
             return Ok(RecordCount { records, ..RecordCount::at(before.source + records.cast_signed()) });
         }
-        self.scanner.count_records(Side::Source, before.source..end, records_max, records_max == u64::MAX).await
+        self.scanner.count_records(before.source..end, records_max, records_max == u64::MAX).await
     }
 
     /// Compares records that this route has copied, from the target offset `from` up to an offset sync.
     async fn compare_between(
         &mut self,
         request: &TranslationRequest,
-        from: i64,
-        after: OffsetSync,
+        from: TargetOffset,
+        after: TypedSync,
     ) -> Result<Translation, Error> {
         let from = from.max(request.target_start);
         let (matched, offset) = match self.find_first_unread(request, from, after).await? {
@@ -242,16 +241,19 @@ impl Search<'_> {
     async fn compare_before(
         &mut self,
         request: &TranslationRequest,
-        first: OffsetSync,
-        stranded_from: Option<i64>,
+        first: TypedSync,
+        stranded_from: Option<TargetOffset>,
     ) -> Result<Translation, Error> {
         let found = self.find_first_unread(request, request.target_start, first).await?;
         let (unread, offset) = match found {
             Match::At { source, target } => (first_needed_offset(request, source, target, self.run).await?, target),
-            Match::None if self.are_all_replaced(request, first, stranded_from).await? => {
-                return Ok(Translation::at(first.target));
+            Match::None => {
+                let are_all_replaced = self.check_all_replaced(request, first, stranded_from).await?;
+                if are_all_replaced {
+                    return Ok(Translation::at(first.target));
+                }
+                (request.source_offset, first.target)
             }
-            Match::None => (request.source_offset, first.target),
             Match::Unknown => (request.source_offset, request.target_start),
         };
         let count = self.scanner.count(unread..first.source).await?;
@@ -272,28 +274,29 @@ impl Search<'_> {
         Ok(Translation { offset, is_exact: found != Match::Unknown, missing })
     }
 
-    /// Whether a compacted target has a later record for each unread one before the first offset sync. Only the keys tell
-    /// originals that the cleaner has replaced from records that were never copied.
-    async fn are_all_replaced(
+    /// Checks whether a compacted target has a later record for each unread one before the first offset sync. Only the
+    /// keys tell originals that the cleaner has replaced from records that were never copied.
+    async fn check_all_replaced(
         &mut self,
         request: &TranslationRequest,
-        first: OffsetSync,
-        stranded_from: Option<i64>,
+        first: TypedSync,
+        stranded_from: Option<TargetOffset>,
     ) -> Result<bool, Error> {
-        if first_needed_offset(request, first.source, first.target, self.run).await? < first.source {
+        let needed_from = first_needed_offset(request, first.source, first.target, self.run).await?;
+        if needed_from < first.source {
             return Ok(false);
         }
-        let end = self.run.last_stable_offsets.get(request.target.clone()).await?;
+        let end = TargetOffset::new(self.run.last_stable_offsets.get(request.target.clone()).await?.0);
         let from = stranded_from.unwrap_or(first.target).max(request.target_start).min(first.target);
-        self.scanner.has_all_keys(request.source_offset..first.source, from..end.0.max(first.target)).await
+        self.scanner.find_all_keys(request.source_offset..first.source, from..end.max(first.target)).await
     }
 
     /// Counts the unread source records before a match, up to the first one that the target has after that match. The
     /// target can have such a record if the match is too early, because the topic has equal records.
     async fn count_skipped(
         &mut self,
-        mut source_offsets: Range<i64>,
-        mut target_offsets: Range<i64>,
+        mut source_offsets: Range<SourceOffset>,
+        mut target_offsets: Range<TargetOffset>,
     ) -> Result<u64, Error> {
         for _ in 0..SKIPPED_SEARCHES_MAX {
             let found = self.scanner.find_record(source_offsets.clone(), target_offsets.clone()).await?;
@@ -309,26 +312,41 @@ impl Search<'_> {
     async fn find_first_unread(
         &mut self,
         request: &TranslationRequest,
-        from: i64,
-        end: OffsetSync,
+        from: TargetOffset,
+        end: TypedSync,
     ) -> Result<Match, Error> {
-        let unread_offsets = request.source_offset..end.source;
-        if from < end.target
-            && let Some(time @ 0..) = self.scanner.min_timestamp(unread_offsets.clone()).await?
-            && let offset_for_time = self.scanner.offset_for_time(time).await?
-            && offset_for_time > from
-        {
-            let found = self.scanner.find_record(unread_offsets.clone(), offset_for_time..end.target).await?;
-            // With `LogAppendTime`, copies of earlier unread records can be before `offset_for_time`. The match then counts
-            // only if no unread record precedes it at the source.
-            if let Match::At { source: matched, .. } = found
-                && (!self.scanner.has_append_time(Side::Target, offset_for_time..end.target).await?
-                    || self.scanner.count(request.source_offset..matched).await?.records == 0)
-            {
+        if from < end.target {
+            let found = self.find_by_timestamp(request, from, end).await?;
+            if let Some(found) = found {
                 return Ok(found);
             }
         }
-        self.scanner.find_record(unread_offsets, from..end.target).await
+        self.scanner.find_record(request.source_offset..end.source, from..end.target).await
+    }
+
+    /// Skips the target records that are older than all unread ones. `None` if the whole range must be searched.
+    async fn find_by_timestamp(
+        &mut self,
+        request: &TranslationRequest,
+        from: TargetOffset,
+        end: TypedSync,
+    ) -> Result<Option<Match>, Error> {
+        let unread_offsets = request.source_offset..end.source;
+        let Some(time @ 0..) = self.scanner.min_timestamp(unread_offsets.clone()).await? else { return Ok(None) };
+        let offset_for_time = self.scanner.offset_for_time(time).await?;
+        if offset_for_time <= from {
+            return Ok(None);
+        }
+        let found = self.scanner.find_record(unread_offsets, offset_for_time..end.target).await?;
+        let Match::At { source: matched, .. } = found else { return Ok(None) };
+        let timestamp_type = self.scanner.fetch_timestamp_type(offset_for_time..end.target).await?;
+        if timestamp_type == TimestampType::CreateTime {
+            return Ok(Some(found));
+        }
+        // With `LogAppendTime`, copies of earlier unread records can be before `offset_for_time`. The match then counts
+        // only if no unread record precedes it at the source.
+        let earlier = self.scanner.count(request.source_offset..matched).await?;
+        Ok((earlier.records == 0).then_some(found))
     }
 }
 
@@ -336,10 +354,10 @@ impl Search<'_> {
 /// unread record that the target has. Unread records before it are not missing if compaction has replaced them.
 async fn first_needed_offset(
     request: &TranslationRequest,
-    source: i64,
-    target: i64,
+    source: SourceOffset,
+    target: TargetOffset,
     run: &Run<'_>,
-) -> Result<i64, Error> {
+) -> Result<SourceOffset, Error> {
     let is_replaced = source > request.source_offset
         && target > request.target_start
         && run.is_compacted.get(request.target.topic.clone()).await?;

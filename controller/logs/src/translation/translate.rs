@@ -16,12 +16,13 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
-use common::offset_syncs::{OffsetSync, OffsetSyncs};
+use common::offset_syncs::OffsetSyncs;
 use common::record_rules::RuleHistory;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::reader::{Budget, Cancellation, Reader};
 use kafka_core::error::{Error, ErrorKind};
 
+use super::offset::{Offset, SourceOffset, Target, TargetOffset, TypedSync};
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::{MEMORY_MAX, RUN_BYTES_MAX, Run};
 use super::scan::Filters;
@@ -42,9 +43,9 @@ pub(crate) const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// An offset of a source partition.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct SourceOffset {
+struct ResultKey {
     partition: TopicPartition,
-    offset: i64,
+    offset: SourceOffset,
 }
 
 /// Why the last search of a partition has failed.
@@ -66,19 +67,19 @@ pub struct CopyProgress {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct TranslationRequest {
     pub source: TopicPartition,
-    pub source_offset: i64,
+    pub source_offset: SourceOffset,
     pub target: TopicPartition,
     /// The log start offset of the target partition.
-    pub target_start: i64,
+    pub target_start: TargetOffset,
     /// Whether the result must be at the next record of this route, after those of other routes or producers.
     pub is_shared: bool,
 }
 
-/// The translation of an offset.
+/// The translation of an offset to the cluster `C`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Translation {
+pub struct Translation<C = Target> {
     /// The target offset of the next record to read. The target may have deleted that record.
-    pub offset: i64,
+    pub offset: Offset<C>,
     /// False if the comparison has reached its byte limit. The offset is then an earlier one.
     pub is_exact: bool,
     /// How many unread records the target lacks, apart from those that it has deleted from this offset on.
@@ -100,7 +101,7 @@ pub struct Translator {
     is_reversed: bool,
     reader: IdleReader,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
-    results: BTreeMap<SourceOffset, SearchResult>,
+    results: BTreeMap<ResultKey, SearchResult>,
     failures: BTreeMap<TopicPartition, Failure>,
     /// The next round begins with this partition, which the last one has not finished.
     interrupted_at: Option<TopicPartition>,
@@ -159,13 +160,13 @@ impl TranslationRequest {
         }
     }
 
-    fn key(&self) -> SourceOffset {
-        SourceOffset { partition: self.source.clone(), offset: self.source_offset }
+    fn key(&self) -> ResultKey {
+        ResultKey { partition: self.source.clone(), offset: self.source_offset }
     }
 }
 
-impl Translation {
-    pub fn at(offset: i64) -> Self {
+impl<C> Translation<C> {
+    pub fn at(offset: Offset<C>) -> Self {
         Self { offset, is_exact: true, missing: 0 }
     }
 }
@@ -197,7 +198,7 @@ impl Translator {
     }
 
     /// Whether everything before this source offset is copied.
-    pub fn has_copied(&self, source: &TopicPartition, source_offset: i64) -> bool {
+    pub fn has_copied(&self, source: &TopicPartition, source_offset: SourceOffset) -> bool {
         self.offset_maps.get(source).is_some_and(|offset_map| offset_map.has_copied(source_offset))
     }
 
@@ -205,16 +206,16 @@ impl Translator {
         self.offset_maps.get_mut(source)
     }
 
-    pub fn first_sync(&self, source: &TopicPartition) -> Option<OffsetSync> {
+    pub fn first_sync(&self, source: &TopicPartition) -> Option<TypedSync> {
         self.offset_maps.get(source)?.first_sync()
     }
 
-    pub fn newest_sync(&self, source: &TopicPartition) -> Option<OffsetSync> {
+    pub fn newest_sync(&self, source: &TopicPartition) -> Option<TypedSync> {
         self.offset_maps.get(source)?.newest_sync()
     }
 
     /// See `OffsetMap::exclusive_ranges`.
-    pub fn exclusive_ranges(&self, source: &TopicPartition) -> Vec<Range<i64>> {
+    pub fn exclusive_ranges(&self, source: &TopicPartition) -> Vec<Range<TargetOffset>> {
         self.offset_maps.get(source).map(OffsetMap::exclusive_ranges).unwrap_or_default()
     }
 
@@ -234,7 +235,7 @@ impl Translator {
         requests: &BTreeSet<TranslationRequest>,
         context: &SearchContext<'_>,
     ) -> Result<(), Error> {
-        let unresolved: BTreeMap<SourceOffset, &TranslationRequest> = requests
+        let unresolved: BTreeMap<ResultKey, &TranslationRequest> = requests
             .iter()
             .filter(|request| matches!(self.locate(request), Mapping::Between(..) | Mapping::Before(_)))
             .map(|request| (request.key(), request))
@@ -283,7 +284,7 @@ impl Translator {
     }
 
     /// A target offset at or before the translation, computed without a search.
-    pub fn lower_bound(&self, request: &TranslationRequest) -> Option<i64> {
+    pub fn lower_bound(&self, request: &TranslationRequest) -> Option<TargetOffset> {
         self.offset_maps.get(&request.source)?.lower_bound(request.source_offset)
     }
 
@@ -312,7 +313,7 @@ impl Translator {
             for (offset, result) in outcome.results {
                 self.failures.remove(&partition);
                 if let Some(result) = result {
-                    self.results.insert(SourceOffset { partition: partition.clone(), offset }, result);
+                    self.results.insert(ResultKey { partition: partition.clone(), offset }, result);
                 }
             }
             let Some(error) = outcome.error else { continue };
@@ -346,9 +347,8 @@ fn by_partition<'a>(
     }
     let mut searches = BTreeMap::new();
     for (partition, offset_map) in offset_maps {
-        if let Some((rank, requests)) = grouped.remove(partition) {
-            searches.insert(rank, PartitionSearch { requests, offset_map });
-        }
+        let Some((rank, requests)) = grouped.remove(partition) else { continue };
+        searches.insert(rank, PartitionSearch { requests, offset_map });
     }
     searches.into_values().collect()
 }

@@ -1,5 +1,7 @@
+use common::by_side::BySide;
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{ClusterName, Partition, TopicName};
+use common::offset_syncs::OffsetSync;
 use kafka_core::client::Clients;
 use kafka_core::client::reader::{IsolationLevel, ReadClusters};
 use kafka_core::fake::{FakeClients, FakeCluster};
@@ -28,9 +30,14 @@ fn translate_before(source: &FakeCluster, target: &FakeCluster, source_offset: i
     translator.get(&request).unwrap().unwrap()
 }
 
+fn at(offset: i64) -> Translation {
+    Translation::at(TargetOffset::new(offset))
+}
+
 fn request(target: &FakeCluster, index: u32, source_offset: i64) -> TranslationRequest {
     let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(index));
-    let target_start = target.start("t", index).0;
+    let source_offset = SourceOffset::new(source_offset);
+    let target_start = TargetOffset::new(target.start("t", index).0);
     TranslationRequest { source: partition.clone(), source_offset, target: partition, target_start, is_shared: false }
 }
 
@@ -65,7 +72,7 @@ fn search(
 const END: OffsetSync = OffsetSync { source: 24, sequence: 12, target: 12 };
 
 /// A source with a marker after each record, and its copy.
-fn with_markers(partitions: u32) -> [FakeCluster; 2] {
+fn with_markers(partitions: u32) -> BySide<FakeCluster> {
     let [source, target] = ["east", "west"].map(FakeCluster::new);
     source.create_topic("t", partitions);
     target.create_topic("t", partitions);
@@ -76,21 +83,21 @@ fn with_markers(partitions: u32) -> [FakeCluster; 2] {
             target.append_text("t", index, "key", "value", time);
         }
     }
-    [source, target]
+    BySide { source, target }
 }
 
 /// Checks the translations for groups at these records of each partition. Returns the round trips to both clusters.
-fn round_trips(partitions: u32, records: &[i64], offset_syncs: OffsetSyncs) -> [u64; 2] {
-    let [source, target] = with_markers(partitions);
+fn round_trips(partitions: u32, records: &[i64], offset_syncs: OffsetSyncs) -> BySide<u64> {
+    let BySide { source, target } = with_markers(partitions);
     let mut requests = BTreeSet::new();
     for index in 0..partitions {
         requests.extend(records.iter().map(|record| request(&target, index, 2 * record)));
     }
     let translator = search(&source, &target, &requests, offset_syncs);
     for request in &requests {
-        assert_eq!(translator.get(request), Ok(Some(Translation::at(request.source_offset / 2))), "{request:?}");
+        assert_eq!(translator.get(request), Ok(Some(at(request.source_offset.get() / 2))), "{request:?}");
     }
-    [source.waiting_polls(), target.waiting_polls()]
+    BySide { source: source.waiting_polls(), target: target.waiting_polls() }
 }
 
 #[test]
@@ -99,32 +106,32 @@ fn round_trips_do_not_grow_with_partitions_or_groups() {
     let new_reverse_route = OffsetSyncs::at(1, OffsetSync { sequence: 0, ..END });
     for offset_syncs in [counted, new_reverse_route] {
         let few = round_trips(3, &[1, 11], offset_syncs);
-        assert!(few[0] > 0);
+        assert!(few.source > 0);
         assert_eq!(round_trips(30, &[1, 11], offset_syncs), few);
-        assert_eq!(round_trips(3, &Vec::from_iter(1..=11), offset_syncs)[0], few[0]);
+        assert_eq!(round_trips(3, &Vec::from_iter(1..=11), offset_syncs).source, few.source);
     }
-    assert_eq!(round_trips(3, &[1, 11], counted)[1], 0, "the offset syncs show that nobody else has written");
+    assert_eq!(round_trips(3, &[1, 11], counted).target, 0, "the offset syncs show that nobody else has written");
 }
 
 #[test]
 fn a_stalled_partition_fails_alone() {
-    let [source, target] = with_markers(2);
+    let BySide { source, target } = with_markers(2);
     source.stall_partition("t", 0);
     let requests = [0, 1].map(|index| request(&target, index, 10));
     let offset_syncs = OffsetSyncs::between(1, OffsetSync::default(), END, None);
     let translator = search(&source, &target, &requests.clone().into(), offset_syncs);
     let results = requests.map(|request| translator.get(&request).map_err(|error| error.kind));
-    assert_eq!(results, [Err(ErrorKind::Unreachable), Ok(Some(Translation::at(5)))]);
+    assert_eq!(results, [Err(ErrorKind::Unreachable), Ok(Some(at(5)))]);
 }
 
 #[test]
 fn stranded_records_do_not_hide_deleted_unread_records() {
     let source = cluster("abcde");
     let target = cluster("abcdexyz");
-    assert_eq!(translate(&source, &target, 1), Translation::at(1));
+    assert_eq!(translate(&source, &target, 1), at(1));
     target.delete_records("t", 0, 3);
-    assert_eq!(translate(&source, &target, 1), Translation { missing: 2, ..Translation::at(3) });
-    assert_eq!(translate(&source, &target, 3), Translation::at(3));
+    assert_eq!(translate(&source, &target, 1), Translation { missing: 2, ..at(3) });
+    assert_eq!(translate(&source, &target, 3), at(3));
 }
 
 #[test]
@@ -132,12 +139,12 @@ fn records_that_compaction_has_replaced_are_not_missing() {
     let target = cluster("abcdexyz");
     target.set_config("t", "cleanup.policy", "compact");
     target.compact_away("t", 0, 1);
-    assert_eq!(translate(&cluster("abcde"), &target, 1), Translation::at(2));
+    assert_eq!(translate(&cluster("abcde"), &target, 1), at(2));
 }
 
 #[test]
 fn an_early_match_of_an_equal_record_does_not_make_records_missing() {
-    assert_eq!(translate(&cluster("cbabc"), &cluster("cbabcxyz"), 2), Translation::at(0));
+    assert_eq!(translate(&cluster("cbabc"), &cluster("cbabcxyz"), 2), at(0));
 }
 
 #[test]
@@ -151,5 +158,5 @@ fn originals_that_later_copies_have_all_replaced_are_not_missing() {
     let first = OffsetSync { source: 3, sequence: 0, target: 3 };
     assert_eq!(translate_before(&source, &target, 1, first).missing, 2);
     target.append_text("t", 0, "key", "e", 7);
-    assert_eq!(translate_before(&source, &target, 1, first), Translation::at(3));
+    assert_eq!(translate_before(&source, &target, 1, first), at(3));
 }

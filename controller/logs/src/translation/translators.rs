@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use common::by_side::BySide;
 use common::reason::Side;
 
-use super::flows::{Flows, Progress, SIDES};
+use super::flows::{Flows, Progress};
 use super::log_index::Unknown;
+use super::offset::TargetOffset;
 use super::partition_pair::PartitionPair;
 use super::translate::{Translation, TranslationRequest, Translator};
 
 /// By the cluster that the flow reads, and by the cluster whose offsets are translated.
-pub(crate) struct Translators([[Queue; 2]; 2]);
+pub(crate) struct Translators(BySide<BySide<Queue>>);
 
 #[derive(Default)]
 pub(crate) struct Queue {
@@ -23,16 +25,20 @@ pub(crate) struct Queue {
 
 impl Default for Translators {
     fn default() -> Self {
-        let reversed = || Queue { translator: Translator::reversed(), ..Queue::default() };
-        Self([[Queue::default(), reversed()], [reversed(), Queue::default()]])
+        let queue = |origin: Side, from: Side| {
+            let translator = if origin == from { Translator::default() } else { Translator::reversed() };
+            Queue { translator, ..Queue::default() }
+        };
+        Self(BySide::from_fn(|origin| BySide::from_fn(|from| queue(origin, from))))
     }
 }
 
 impl Translators {
     /// Begins a round. The forward translator follows all partitions, and the others only these.
-    pub fn update(&mut self, flows: &Flows, progress: &[Progress; 2], partitions: &[&PartitionPair]) {
-        for (origin, progress) in SIDES.into_iter().zip(progress) {
-            for from in SIDES {
+    pub fn update(&mut self, flows: &Flows, progress: &BySide<Progress>, partitions: &[&PartitionPair]) {
+        for origin in Side::BOTH {
+            let progress = &progress[origin];
+            for from in Side::BOTH {
                 let queue = self.get_mut(origin, from);
                 queue.requests.clear();
                 queue.is_due = true;
@@ -48,7 +54,8 @@ impl Translators {
                     if let Some(offset_map) = queue.translator.offset_map_mut(partition.name(from)) {
                         let source = partition.name(Side::Source);
                         offset_map.lacks_filter = flows.topic(source).lacks_filter(origin);
-                        offset_map.stranded_from = flows.topic(source).stranded_from(from.other(), source.partition);
+                        let stranded_from = flows.topic(source).stranded_from(from.other(), source.partition);
+                        offset_map.stranded_from = stranded_from.map(TargetOffset::new);
                     }
                 }
             }
@@ -57,7 +64,7 @@ impl Translators {
 
     /// For the route's own flow, from its source to its target.
     pub fn forward(&self) -> &Queue {
-        &self.0[Side::Source as usize][Side::Source as usize]
+        &self.0.source.source
     }
 
     pub fn forward_mut(&mut self) -> &mut Queue {
@@ -65,7 +72,7 @@ impl Translators {
     }
 
     pub fn get_mut(&mut self, origin: Side, from: Side) -> &mut Queue {
-        &mut self.0[origin as usize][from as usize]
+        &mut self.0[origin][from]
     }
 }
 

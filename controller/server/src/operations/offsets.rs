@@ -9,7 +9,7 @@ use kafka_core::client::reader::Cancellation;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::groups::other_copies;
-use leader::routes::offset_lookup::{CopiedTopic, InexactReason, Lookup, TargetOffset};
+use leader::routes::offset_lookup::{CopiedTopic, InexactReason, Lookup, LookupResult};
 use logs::translation::flows::Flows;
 use proto::v1;
 
@@ -60,10 +60,10 @@ pub async fn translate(
         Some(error) => error.is_retryable(),
         None => inexact.may_end(is_running),
     };
-    let row = |TargetOffset { target, offset, inexact }| v1::TargetOffset {
+    let row = |LookupResult { target, offset, inexact }| v1::TargetOffset {
         shared_with: other_writers.get(&target).cloned().unwrap_or_default(),
         topic: target.into(),
-        offset,
+        offset: offset.get(),
         may_improve: inexact.as_ref().is_some_and(may_improve),
         inexact: inexact.map(|why| why.to_string()).unwrap_or_default(),
     };

@@ -12,8 +12,6 @@ use model::table::{HomeCause, State};
 use crate::routes::groups::homes::{Homes, Syncs};
 use crate::routes::groups::{GroupState, GroupStatus, SyncResult};
 
-const SIDES: [Side; 2] = [Side::Source, Side::Target];
-
 /// For `status`. A switch finds the same in the list of groups.
 pub fn of_syncs(state: &State, syncs: &Syncs) -> Vec<Condition> {
     let mut found = Vec::from_iter(syncs.values().filter_map(|sync| sync.unmoved.clone()));
@@ -34,8 +32,8 @@ pub fn of_error(route: &RouteName, error: &Error) -> Condition {
 }
 
 fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
-    let mut conditions = Vec::from_iter(SIDES.into_iter().flat_map(|home| diverged(homes, sync, home)));
-    conditions.extend(SIDES.into_iter().filter_map(|home| standby_only(homes, sync, home)));
+    let mut conditions = Vec::from_iter(Side::BOTH.into_iter().flat_map(|home| diverged(homes, sync, home)));
+    conditions.extend(Side::BOTH.into_iter().filter_map(|home| standby_only(homes, sync, home)));
     let target = homes.cluster(Side::Target);
     let at_source = || sync.groups.iter().filter(|group| group.home == Side::Source);
 
@@ -110,6 +108,7 @@ fn about<'g>(
 
 #[cfg(test)]
 mod tests {
+    use common::by_side::BySide;
     use kafka_core::client::admin::GroupType;
 
     use super::*;
@@ -149,7 +148,11 @@ mod tests {
     #[test]
     fn a_moved_group_is_no_finding_whatever_the_source_lacks() {
         let positions = vec![Position { missing: 5, ..Position::translated(70, 50) }];
-        let group = GroupStatus { positions, has_members: [false, true], ..GroupStatus::new("g", Side::Target) };
+        let group = GroupStatus {
+            positions,
+            has_members: BySide { source: false, target: true },
+            ..GroupStatus::new("g", Side::Target)
+        };
         assert_eq!(found(&upgraded(), group), []);
     }
 

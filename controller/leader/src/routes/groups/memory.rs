@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::{Duration, Instant};
 
+use common::by_side::BySide;
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use common::reason::Side;
@@ -45,8 +46,8 @@ pub(super) struct GroupMemory {
     pub synced: SyncedOffsets,
     /// A commit at the standby that has failed, and may have been applied.
     pub unconfirmed: Offsets,
-    /// Indexed by `Side`, as of the last ListGroups response.
-    pub has_members: [bool; 2],
+    /// As of the last ListGroups response.
+    pub has_members: BySide<bool>,
     /// Whether it has had members at the standby since the route last changed its offsets there.
     pub has_run_at_standby: bool,
     /// Whether it has committed at home since someone else began to use it at the standby.
@@ -122,7 +123,7 @@ impl GroupMemory {
             home,
             synced: SyncedOffsets::default(),
             unconfirmed: Offsets::new(),
-            has_members: [false; 2],
+            has_members: BySide::default(),
             has_run_at_standby: false,
             has_conflict: false,
             doubted: BTreeSet::new(),
@@ -146,17 +147,23 @@ impl GroupMemory {
         };
     }
 
-    /// Takes the offset that the standby has now, and `TopicFlows::end_at_failover`. Returns whether it can be a commit
-    /// from before that failover which no sync has translated.
-    pub fn watch_failover(&mut self, position: &Position, end_at_failover: Option<i64>) -> bool {
-        let Some(end) = end_at_failover else {
+    /// Takes the offset that the standby has now, and `TopicFlows::end_at_failover`.
+    pub fn watch_failover(&mut self, position: &Position, end_at_failover: Option<i64>) {
+        if end_at_failover.is_some() {
+            self.after_failover.entry(position.target.clone()).or_insert(position.committed_at_target);
+        } else {
             self.after_failover.remove(&position.target);
-            return false;
-        };
+        }
+    }
+
+    /// Whether the offset at the standby can be a commit from before a failover which no sync has translated. Call it
+    /// after `watch_failover`.
+    pub fn precedes_failover(&self, position: &Position, end_at_failover: Option<i64>) -> bool {
+        let Some(end) = end_at_failover else { return false };
         let current = position.committed_at_target;
-        let first = *self.after_failover.entry(position.target.clone()).or_insert(current);
+        let is_unchanged = self.after_failover.get(&position.target) == Some(&current);
         let synced = self.synced.at_standby.get(&position.target).map(|offset| offset.next_offset.0);
-        current == first && current != synced && current.is_some_and(|current| current <= end)
+        is_unchanged && current != synced && current.is_some_and(|current| current <= end)
     }
 
     /// Takes the offsets that the standby has now.
@@ -309,7 +316,11 @@ mod tests {
     fn only_an_unchanged_offset_before_the_new_copies_is_from_before_a_failover() {
         for (end, expected) in [(Some(60), [true, true, false]), (Some(49), [false; 3]), (None, [false; 3])] {
             let mut group = Memory::default().take("g", Side::Source, Instant::now());
-            let found = [50, 50, 55].map(|offset| group.watch_failover(&Position::translated(70, offset), end));
+            let found = [50, 50, 55].map(|offset| {
+                let position = Position::translated(70, offset);
+                group.watch_failover(&position, end);
+                group.precedes_failover(&position, end)
+            });
             assert_eq!(found, expected, "{end:?}");
         }
     }

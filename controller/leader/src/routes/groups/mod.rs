@@ -45,8 +45,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName};
+use common::reason::Side;
 use kafka_core::client::reader::Cancellation;
 use kafka_core::error::{Error, ErrorKind};
 use model::condition::Condition;
@@ -156,7 +158,7 @@ struct GroupsTask {
     results: Latest<Option<SyncResult>>,
     incarnation: Incarnation,
     commits_groups: bool,
-    cached_syncer: Option<([ClusterConfig; 2], SharedSyncer)>,
+    cached_syncer: Option<(BySide<ClusterConfig>, SharedSyncer)>,
     cached_view: Option<Arc<View>>,
     ages: Ages,
 }
@@ -190,7 +192,7 @@ impl RouteTask for GroupsTask {
             self.pools.release();
             return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(INTERVAL, Duration::ZERO))));
         };
-        let clusters = [view.source.clone(), view.target.clone()];
+        let clusters = BySide { source: view.source.clone(), target: view.target.clone() };
         let started_at = Instant::now();
         // Dropping a Kafka client can block, so `OffRuntime` drops the syncer outside of Tokio's worker threads.
         let syncer = match self.cached_syncer.take() {
@@ -204,7 +206,7 @@ impl RouteTask for GroupsTask {
         let announcing_syncer = syncer.clone();
         let running_syncer = syncer.clone();
         let running_orders = orders.clone();
-        let homes = clusters.each_ref().map(|cluster| cluster.name.clone());
+        let homes = clusters.as_ref().map(|cluster| cluster.name.clone());
         let route_group = view.route_group.clone();
         let log = self.context.log.clone();
         let synced_route = self.incarnation.clone();
@@ -213,9 +215,9 @@ impl RouteTask for GroupsTask {
         // The first closure lists the groups and partitions that the sync expects to request, so that the routes of a
         // pool can share requests. The second one runs the sync.
         let result = self.pools.run(
-            clusters.each_ref(),
+            [&clusters.source, &clusters.target],
             move |expected| announcing_syncer.lock().announce_requests(route_group, expected),
-            move |clusters| {
+            move |[source, target]| {
                 // The route may have been paused or switched while it waited for a thread. The view is trusted for as
                 // long as the pool reuses responses (`REUSE_MAX`). After that, it must still be right about whether
                 // the route runs, and about the shared topics.
@@ -227,7 +229,7 @@ impl RouteTask for GroupsTask {
                 }
                 running_syncer.lock().sync(SyncInput {
                     view: &view,
-                    clusters,
+                    clusters: BySide { source, target },
                     orders: &running_orders,
                     cancellation: &cancellation,
                     is_current: &|| {
@@ -247,7 +249,7 @@ impl RouteTask for GroupsTask {
         }
         let is_complete = result.is_ok();
         let verdicts = result.as_ref().map(|synced| synced.verdicts.clone()).map_err(Clone::clone);
-        let new_homes = result.as_ref().map(|synced| synced.new_homes.clone()).unwrap_or_default();
+        let mut new_homes = result.as_ref().map(|synced| synced.new_homes.clone()).unwrap_or_default();
         if self.commits_groups {
             let result = result.map(|synced| SyncResult {
                 current_at: Arc::new(self.ages.update(&synced.result.groups, started_at)),
@@ -261,7 +263,9 @@ impl RouteTask for GroupsTask {
         }
         let outcome = if is_complete { RoundOutcome::Complete(round.last()) } else { RoundOutcome::Incomplete };
         orders.respond(route, &verdicts);
-        for (mut groups, to) in new_homes.into_iter().zip(homes) {
+        for home in Side::BOTH {
+            let mut groups = std::mem::take(&mut new_homes[home]);
+            let to = homes[home].clone();
             groups.retain(|group| !orders.moves.contains_key(group) && !orders.frozen.contains(group));
             if !groups.is_empty() {
                 self.context.propose_or_log(Command::MoveGroups { routes: [route.clone()].into(), groups, to }).await?;

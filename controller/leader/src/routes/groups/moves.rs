@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn a_move_waits_for_members_and_copies_and_a_repair_does_not() {
         let changes: [fn(&mut GroupStatus, &mut CommitPlan); 2] =
-            [|group, _| group.has_members = [true, false], |group, _| group.positions[0].is_copied = false];
+            [|group, _| group.has_members.source = true, |group, _| group.positions[0].is_copied = false];
         for change in changes {
             assert!(matches!(verdict(&request("east", None), change), Verdict::Waiting(_)));
             assert_eq!(verdict(&request("west", Some("west")), change), EXACT);

@@ -5,12 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::by_side::BySide;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_core::client::admin::GroupType;
 use kafka_core::error::Error;
-use logs::translation::flows::SIDES;
-use logs::translation::pair::{Outcome, Request, Translated};
+use logs::translation::group_offset::{Request, Translated};
+use logs::translation::offset::{HomeOffset, OtherOffset};
+use logs::translation::pair::Outcome;
 use model::table::Risk;
 
 use super::commits::Lead;
@@ -33,10 +35,15 @@ type Ends = BTreeMap<TopicPartition, Result<i64, Error>>;
 
 impl Requests {
     /// Blocks if an offset at a standby must be compared with the end of its partition.
-    pub fn of(view: &View, clusters: &[Cluster; 2], orders: &RouteOrders, groups: &mut [Group]) -> Result<Self, Error> {
+    pub fn of(
+        view: &View,
+        clusters: BySide<&Cluster>,
+        orders: &RouteOrders,
+        groups: &mut [Group],
+    ) -> Result<Self, Error> {
         let mut requests = Self::default();
-        for standby in SIDES {
-            let ends = read_ends(&clusters[standby as usize], standby, orders, groups)?;
+        for standby in Side::BOTH {
+            let ends = read_ends(clusters[standby], standby, orders, groups)?;
             for (index, group) in groups.iter_mut().enumerate().filter(|(_, group)| group.standby_side() == standby) {
                 requests.add(view, index, orders.moves.get(&group.status.name), &ends, group);
             }
@@ -75,21 +82,25 @@ impl Requests {
                 group: status.name.clone(),
                 source: position.at(status.home, Side::Source).clone(),
                 home: status.home,
-                offset: position.next_at_source,
-                other_offset: other_offset.max(memory.passed.get(partition).copied()),
+                offset: HomeOffset::new(position.next_at_source),
+                other_offset: other_offset.max(memory.passed.get(partition).copied()).map(OtherOffset::new),
                 passes_foreign_records: !*is_synced_by_route,
                 is_shared: position.is_shared,
                 is_thorough: request.is_some(),
             };
             let end_at_failover =
                 view.flows.topic(&forward.source).end_at_failover(status.home.other(), partition.partition);
-            let precedes_failover = standby.is_some() && memory.watch_failover(position, end_at_failover);
+            if standby.is_some() {
+                memory.watch_failover(position, end_at_failover);
+            }
+            let precedes_failover = standby.is_some() && memory.precedes_failover(position, end_at_failover);
             match current {
                 _ if position.is_shared || !may_have_moved => _ = leads.insert(partition.clone(), Lead::Untranslatable),
                 None => _ = leads.insert(partition.clone(), Lead::Yes),
                 Some(_) if precedes_failover => _ = leads.insert(partition.clone(), Lead::BeforeFailover),
                 Some(offset) if memory.doubted.contains(partition) => {
                     let home = status.home.other();
+                    let offset = HomeOffset::new(offset);
                     self.all.push(Request { home, offset, other_offset: None, is_thorough: true, ..forward.clone() });
                     self.owners.push((group_index, index));
                 }
@@ -141,7 +152,7 @@ fn lead(position: &Position, back: &Outcome) -> Option<Lead> {
         Err(error) if error.is_retryable() => return None,
         Err(_) => return Some(Lead::Untranslatable),
     };
-    if back.offset > position.next_at_source.max(back.log_start) {
+    if back.offset > OtherOffset::new(position.next_at_source).max(back.log_start) {
         Some(Lead::Yes)
     } else if back.may_improve {
         None
@@ -153,17 +164,17 @@ fn lead(position: &Position, back: &Outcome) -> Option<Lead> {
 }
 
 fn set_translation(position: &mut Position, translated: Translated) {
-    position.next_at_target = Some(translated.offset);
-    position.target_start = translated.log_start;
-    position.purged_from = translated.purged_from;
+    position.next_at_target = Some(translated.offset.get());
+    position.target_start = translated.log_start.get();
+    position.purged_from = translated.purged_from.map(OtherOffset::get);
     position.is_copied = !translated.may_improve;
     position.is_exact = translated.is_exact;
-    position.translated_until = translated.translated_until;
+    position.translated_until = translated.translated_until.map(HomeOffset::get);
     position.missing = translated.missing;
     position.repeated_max = translated.repeated_max;
     position.is_held = translated.is_held;
     position.has_unread_late_copy = translated.has_unread_late_copy;
-    position.settled_until = translated.settled_until;
+    position.settled_until = translated.settled_until.map(HomeOffset::get);
     position.preexisting_offsets = translated.preexisting_offsets;
     position.skip_reason = translated.skip_reason;
     if translated.is_held {

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use common::by_side::BySide;
 use common::identity::CommittedOffset;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_core::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka_core::error::{Error, ErrorKind};
-use logs::translation::flows::SIDES;
 use model::name_matcher::NameMatcher;
 
 use super::commits::{Lead, StandbyOffsets};
@@ -18,7 +18,7 @@ use super::group_types::{self, CommittedOffsets};
 use super::memory::{GroupMemory, Memory, Offsets};
 use super::status::{GroupState, GroupStatus, Position, RereadReason};
 use super::view::View;
-use crate::clusters::{Cluster, Expected};
+use crate::clusters::Cluster;
 
 /// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could
 /// copy such offsets back, and so change the position of a route.
@@ -35,34 +35,37 @@ pub(super) struct Group {
     pub leads: BTreeMap<TopicPartition, Lead>,
 }
 
-/// The ListGroups responses, indexed by `Side`.
-pub(super) struct Lists<'a>([Result<BTreeMap<&'a str, &'a ListedGroup>, Error>; 2]);
+/// The ListGroups responses.
+pub(super) struct Lists<'a>(BySide<Result<BTreeMap<&'a str, &'a ListedGroup>, Error>>);
 
 #[derive(Default)]
 pub(super) struct GroupReader {
     /// The compiled group filters. They are kept so that each pattern is compiled only once.
     own_matcher: Option<NameMatcher>,
     other_matchers: Vec<NameMatcher>,
-    /// The consumer groups that the last sync has read, indexed by `Side`.
-    requested: [Vec<String>; 2],
+    /// The consumer groups that the last sync has read.
+    requested: BySide<Vec<String>>,
 }
 
 type Response = Result<CommittedOffsets, Error>;
 
 impl<'a> Lists<'a> {
     /// If ListGroups fails at a broker, the groups of the last sync are still synced.
-    pub fn read(view: &View, [source, target]: &'a [Cluster; 2], memory: &Memory) -> Result<Self, Error> {
+    pub fn read(view: &View, BySide { source, target }: BySide<&'a Cluster>, memory: &Memory) -> Result<Self, Error> {
         let list = |cluster: &'a Cluster| {
             cluster.list_groups().map(|all| BTreeMap::from_iter(all.iter().map(|group| (group.name.as_str(), group))))
         };
         match list(source) {
             Err(error) if memory.groups.is_empty() || error.kind == ErrorKind::Authentication => Err(error),
-            at_source => Ok(Self([at_source, if view.filter.is_some() { list(target) } else { Ok(BTreeMap::new()) }])),
+            at_source => {
+                let at_target = if view.filter.is_some() { list(target) } else { Ok(BTreeMap::new()) };
+                Ok(Self(BySide { source: at_source, target: at_target }))
+            }
         }
     }
 
     pub fn error(&self, side: Side) -> Option<&Error> {
-        self.0[side as usize].as_ref().err()
+        self.0[side].as_ref().err()
     }
 
     /// Why the sync can miss groups, or some of their topics or members.
@@ -70,26 +73,25 @@ impl<'a> Lists<'a> {
         if view.is_starting {
             return Some(format!("route {} has not inspected all its topics yet", view.route));
         }
-        SIDES.into_iter().find_map(|side| {
+        Side::BOTH.into_iter().find_map(|side| {
             let error = self.error(side)?;
             Some(format!("the groups of cluster {} are not known: {error}", view.cluster(side)))
         })
     }
 
     fn get(&self, side: Side, name: &str) -> Option<&'a ListedGroup> {
-        self.0[side as usize].as_ref().ok()?.get(name).copied()
+        self.0[side].as_ref().ok()?.get(name).copied()
     }
 
     fn all(&self, side: Side) -> impl Iterator<Item = &'a ListedGroup> {
-        self.0[side as usize].iter().flat_map(|groups| groups.values().copied())
+        self.0[side].iter().flat_map(|groups| groups.values().copied())
     }
 }
 
 impl GroupReader {
-    pub fn announce_requests(&self, expected: &mut [Expected; 2]) {
-        for (expected, groups) in expected.iter_mut().zip(&self.requested) {
-            expected.groups.extend(groups.iter().cloned());
-        }
+    /// The consumer groups that the last sync has read at this cluster.
+    pub fn requested_groups(&self, side: Side) -> &[String] {
+        &self.requested[side]
     }
 
     /// Whether the route itself syncs a group with this name.
@@ -103,7 +105,7 @@ impl GroupReader {
     pub fn read(
         &mut self,
         view: &View,
-        clusters: &[Cluster; 2],
+        clusters: BySide<&Cluster>,
         lists: &Lists<'_>,
         memory: &mut Memory,
         now: Instant,
@@ -122,9 +124,9 @@ impl GroupReader {
         let mut groups = Vec::new();
         for (name, group_type) in &types {
             let home = if self.selects(name) { view.home(name) } else { Side::Source };
-            let mut responses = [at_source.remove(name), at_target.remove(name)];
-            let Some(at_home) = responses[home as usize].take() else { continue };
-            let at_standby = responses[home.other() as usize].take();
+            let mut responses = BySide { source: at_source.remove(name), target: at_target.remove(name) };
+            let Some(at_home) = responses[home].take() else { continue };
+            let at_standby = responses[home.other()].take();
             let was_known = memory.groups.contains_key(name);
             // The route may lack the permission to look for a group that only the target has.
             let is_expected = was_known || home == Side::Target || lists.get(home, name).is_some();
@@ -138,7 +140,7 @@ impl GroupReader {
                 Ok(at_home) => {
                     group.set_home_offsets(view, &at_home, now);
                     if let Some(response) = at_standby.filter(|found| found.is_ok() || group.status.is_listed()) {
-                        group.set_standby_offsets(view, &clusters[home.other() as usize], response);
+                        group.set_standby_offsets(view, clusters[home.other()], response);
                     }
                 }
                 Err(error) => group.status.state = GroupState::Failing(error),
@@ -170,7 +172,7 @@ impl GroupReader {
         types.extend(lists.all(Side::Source).map(|group| (&group.name, &group.group_type)));
         types.extend(view.groups_at_target.keys().map(|name| (name, &consumer)));
         // `import mm2` keeps the positions of MirrorMaker in such groups.
-        let import_prefixes = SIDES.map(|side| format!("mm2.{}-", view.cluster(side)));
+        let import_prefixes = Side::BOTH.map(|side| format!("mm2.{}-", view.cluster(side)));
         types.retain(|name, _| {
             !name.starts_with(ROUTE_GROUP_PREFIX)
                 && !view.group_ids.contains(*name)
@@ -182,13 +184,13 @@ impl GroupReader {
 
     fn read_offsets(
         &mut self,
-        clusters: &[Cluster; 2],
+        clusters: BySide<&Cluster>,
         side: Side,
         groups: &[(&String, &GroupType)],
     ) -> Result<BTreeMap<String, Response>, Error> {
         let consumer_groups = groups.iter().filter(|(_, group_type)| **group_type == GroupType::Consumer);
-        self.requested[side as usize] = consumer_groups.map(|(name, _)| (*name).clone()).collect();
-        let responses = read_with_ends(&clusters[side as usize], side, groups)?;
+        self.requested[side] = consumer_groups.map(|(name, _)| (*name).clone()).collect();
+        let responses = read_with_ends(clusters[side], side, groups)?;
         Ok(groups.iter().map(|(name, _)| (*name).clone()).zip(responses).collect())
     }
 
@@ -241,9 +243,9 @@ impl Group {
     }
 
     fn set_members(&mut self, lists: &Lists<'_>) {
-        for side in SIDES.into_iter().filter(|side| lists.error(*side).is_none()) {
+        for side in Side::BOTH.into_iter().filter(|side| lists.error(*side).is_none()) {
             let listed = lists.get(side, &self.status.name);
-            self.memory.has_members[side as usize] =
+            self.memory.has_members[side] =
                 listed.is_some_and(|listed| listed.has_members && listed.group_type == self.status.group_type);
         }
         self.status.has_members = self.memory.has_members;
@@ -316,7 +318,7 @@ impl Group {
                 && let Some(current) = at_target.get(target)
                 && let Some(&first_copy) = topic.own.first_copies_since_switch.get(&source.partition)
             {
-                self.memory.synced.detect_consumer_commit(target, current, first_copy);
+                self.memory.synced.detect_consumer_commit(target, current, first_copy.get());
             }
         }
     }

@@ -155,7 +155,7 @@ fn first_copies(view: &View, translator: &Translator) -> BTreeMap<TopicPartition
         }
         // The table gets them only with the next checkpoint.
         let committed = (0..topic.facts.map_or(0, |facts| facts.partitions)).map(Partition).filter_map(|partition| {
-            Some((partition, translator.first_sync(&TopicPartition::new(name.clone(), partition))?.target))
+            Some((partition, translator.first_sync(&TopicPartition::new(name.clone(), partition))?.target.get()))
         });
         for (partition, offset) in committed.chain(topic.first_copies.clone()) {
             all.insert(TopicPartition::new(topic.target.clone(), partition), NextOffset(offset));

@@ -7,8 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use common::by_side::BySide;
 use common::ids::TopicPartition;
 use kafka_core::error::Error;
+use logs::translation::offset::{SourceOffset, TargetOffset};
 use logs::translation::pair::{Pair, SharedPartitions};
 use logs::translation::translate::{TranslationRequest, Translator};
 
@@ -24,12 +26,12 @@ pub(super) struct SharedLogs(BTreeMap<TopicPartition, SharedLog>);
 struct SharedLog {
     /// The request to translate the log start offset of the source.
     start_request: TranslationRequest,
-    source_end: i64,
-    target_end: i64,
+    source_end: SourceOffset,
+    target_end: TargetOffset,
 }
 
 impl SharedLogs {
-    pub fn read(view: &View, [source, target]: &[Cluster; 2]) -> Result<Self, Error> {
+    pub fn read(view: &View, BySide { source, target }: BySide<&Cluster>) -> Result<Self, Error> {
         let sources = view.shared_sources();
         let targets: Vec<_> = sources.iter().map(|source| view.at_target(source)).collect();
         // The target is read first, so each copy before its end offset is of a record before the source's end offset.
@@ -40,14 +42,18 @@ impl SharedLogs {
             let ((Ok(source_start), Ok(source_end)), (Ok(target_start), Ok(target_end))) = offsets else { continue };
             let start_request = TranslationRequest {
                 source,
-                source_offset: source_start.0,
+                source_offset: SourceOffset::new(source_start.0),
                 target,
-                target_start: target_start.0,
+                target_start: TargetOffset::new(target_start.0),
                 is_shared: true,
             };
             logs.insert(
                 start_request.source.clone(),
-                SharedLog { start_request, source_end: source_end.0, target_end: target_end.0 },
+                SharedLog {
+                    start_request,
+                    source_end: SourceOffset::new(source_end.0),
+                    target_end: TargetOffset::new(target_end.0),
+                },
             );
         }
         Ok(Self(logs))
@@ -89,11 +95,11 @@ impl SharedLogs {
                 else {
                     continue;
                 };
-                let first_unread = position.next_at_source.max(log.start_request.source_offset);
+                let first_unread = SourceOffset::new(position.next_at_source).max(log.start_request.source_offset);
                 let mut limit = log.limit(view, translator, first_unread);
                 if translator.first_sync(&position.source).is_some() {
                     let foreign = pair.foreign_limit(&group.name, &position.source);
-                    limit = limit.zip(foreign).map(|(limit, foreign)| limit.before_foreign(foreign));
+                    limit = limit.zip(foreign).map(|(limit, foreign)| limit.before_foreign(foreign.get()));
                 }
                 limits.groups.insert(group.name.clone(), limit);
             }
@@ -103,24 +109,24 @@ impl SharedLogs {
 }
 
 impl SharedLog {
-    fn request(&self, source_offset: i64) -> TranslationRequest {
+    fn request(&self, source_offset: SourceOffset) -> TranslationRequest {
         TranslationRequest { source_offset, ..self.start_request.clone() }
     }
 
     /// The source offset of a group that has read nothing. The target can have records that the source has deleted.
-    fn first_offset(&self, translator: &Translator) -> i64 {
+    fn first_offset(&self, translator: &Translator) -> SourceOffset {
         translator
             .first_sync(&self.start_request.source)
-            .map_or(0, |first| first.source.min(self.start_request.source_offset))
+            .map_or(SourceOffset::ZERO, |first| first.source.min(self.start_request.source_offset))
     }
 
     /// The limit for a group with this source offset.
-    fn limit(&self, view: &View, translator: &Translator, source_offset: i64) -> Option<Limit> {
+    fn limit(&self, view: &View, translator: &Translator, source_offset: SourceOffset) -> Option<Limit> {
         let source = &self.start_request.source;
         let has_read_source = source_offset >= self.source_end;
         let Some((first, newest)) = translator.first_sync(source).zip(translator.newest_sync(source)) else {
             if has_read_source {
-                return Some(Limit { offset: self.target_end, ..Limit::default() });
+                return Some(Limit { offset: self.target_end.get(), ..Limit::default() });
             }
             return (!view.has_offset_syncs).then(Limit::default);
         };
@@ -134,6 +140,6 @@ impl SharedLog {
         let is_unread = translated < newest.target;
         let has_read_all = !is_unread && (has_read_source || translator.has_copied(source, self.source_end));
         let offset = if has_read_all { translated.max(self.target_end) } else { translated };
-        Some(Limit { offset, is_unread, read_until: translated })
+        Some(Limit { offset: offset.get(), is_unread, read_until: translated.get() })
     }
 }

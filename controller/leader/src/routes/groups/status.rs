@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::reason::Side;
 use kafka_core::client::admin::GroupType;
 use kafka_core::error::{Error, ErrorKind};
-use logs::translation::pair::SkipReason;
+use logs::translation::group_offset::SkipReason;
 use model::condition::Condition;
 use tokio::time::Instant;
 
@@ -45,8 +46,7 @@ pub struct GroupStatus {
     pub name: String,
     pub group_type: GroupType,
     pub home: Side,
-    /// Indexed by `Side`.
-    pub has_members: [bool; 2],
+    pub has_members: BySide<bool>,
     pub state: GroupState,
     pub positions: Vec<Position>,
     /// The partitions of the standby in which it has an offset, although it has none at home.
@@ -206,7 +206,7 @@ impl GroupStatus {
             name: name.to_owned(),
             group_type: GroupType::Consumer,
             home,
-            has_members: [false; 2],
+            has_members: BySide::default(),
             state: GroupState::Synced,
             positions: Vec::new(),
             standby_only: BTreeSet::new(),
@@ -217,7 +217,7 @@ impl GroupStatus {
     }
 
     pub fn has_members_at(&self, side: Side) -> bool {
-        self.has_members[side as usize]
+        self.has_members[side]
     }
 
     /// Whether its standby does not follow its home.

@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use common::by_side::BySide;
 use common::clock::now_ms;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_core::checkpoints::{Checkpoint, CheckpointWriter};
 use kafka_core::client::reader::Cancellation;
 use kafka_core::error::Error;
-use logs::translation::flows::SIDES;
 use logs::translation::pair::Pair;
 use model::table::HomeCause;
 use parking_lot::Mutex;
@@ -58,7 +58,7 @@ struct Mm2Checkpoints {
 #[derive(Clone, Copy)]
 pub(super) struct SyncInput<'a> {
     pub view: &'a View,
-    pub clusters: &'a [Cluster; 2],
+    pub clusters: BySide<&'a Cluster>,
     pub orders: &'a RouteOrders,
     pub cancellation: &'a Cancellation,
     /// Whether this controller still leads, and the table still has the homes and topics of the view.
@@ -68,8 +68,8 @@ pub(super) struct SyncInput<'a> {
 pub(super) struct Synced {
     pub result: SyncResult,
     pub verdicts: Verdicts,
-    /// The groups whose home changes without a command, indexed by the `Side` of the new one.
-    pub new_homes: [BTreeSet<String>; 2],
+    /// The groups whose home changes without a command, by their new home.
+    pub new_homes: BySide<BTreeSet<String>>,
 }
 
 impl Syncer {
@@ -91,10 +91,10 @@ impl Syncer {
     }
 
     /// Lists the groups and partitions that the next sync will probably request, so that routes can share requests.
-    pub fn announce_requests(&self, route_group: String, expected: &mut [Expected; 2]) {
-        expected[Side::Source as usize].route_groups.insert(route_group);
-        self.reader.announce_requests(expected);
-        for (side, expected) in [Side::Source, Side::Target].into_iter().zip(expected) {
+    pub fn announce_requests(&self, route_group: String, [source, target]: &mut [Expected; 2]) {
+        source.route_groups.insert(route_group);
+        for (side, expected) in [(Side::Source, source), (Side::Target, target)] {
+            expected.groups.extend(self.reader.requested_groups(side).iter().cloned());
             expected.partitions.extend(self.pair.partitions_at(side).cloned());
         }
     }
@@ -124,7 +124,7 @@ impl Syncer {
             verdicts.extend(orders.moves.keys().map(|group| (group.clone(), Verdict::Waiting(why.clone()))));
         }
         let (groups, unlisted): (Vec<_>, Vec<_>) = statuses.into_iter().partition(GroupStatus::is_listed);
-        let target = &clusters[Side::Target as usize];
+        let target = clusters.target;
         if view.filter.is_some() {
             let is_selected = |name: &str| self.reader.selects(name) && view.home(name) == Side::Source;
             let last_committed = |group: &str, partition: &TopicPartition| {
@@ -147,7 +147,7 @@ impl Syncer {
             unmoved: self.recreated.check_unmoved(view, target)?,
             ..SyncResult::default()
         };
-        Ok(Some(Synced { result, verdicts, new_homes: [followed_switch, begun_at_target] }))
+        Ok(Some(Synced { result, verdicts, new_homes: BySide { source: followed_switch, target: begun_at_target } }))
     }
 
     fn translate_and_commit(
@@ -162,7 +162,7 @@ impl Syncer {
         let mut shared = self.shared.lock(view);
         shared.publish(limits);
         let mut verdicts = Verdicts::new();
-        for home in SIDES {
+        for home in Side::BOTH {
             let writer = Writer { view, clusters, lists, orders, standby: home.other(), now };
             let planned = writer.plan(groups, &mut shared)?;
             if !is_current() {
@@ -212,7 +212,7 @@ impl Syncer {
     fn has_followed_switch(&self, view: &View, lists: &Lists<'_>, Group { status, memory, .. }: &Group) -> bool {
         let is_before_copies = |position: &Position| {
             let first = self.pair.translator().first_sync(&position.target);
-            first.is_some_and(|first| position.next_at_source <= first.target)
+            first.is_some_and(|first| position.next_at_source <= first.target.get())
         };
         // A consumer can also come and go between two syncs.
         let has_advanced = |position: &Position| {

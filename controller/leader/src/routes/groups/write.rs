@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use common::by_side::BySide;
 use common::ids::{TopicId, TopicName};
 use common::plural::listed_up_to;
 use common::reason::Side;
@@ -34,7 +35,7 @@ const NAMED_MEMBERS_MAX: usize = 3;
 
 pub(super) struct Writer<'a> {
     pub view: &'a View,
-    pub clusters: &'a [Cluster; 2],
+    pub clusters: BySide<&'a Cluster>,
     pub lists: &'a Lists<'a>,
     pub orders: &'a RouteOrders,
     pub standby: Side,
@@ -94,7 +95,7 @@ impl Writer<'_> {
     }
 
     fn cluster(&self, side: Side) -> &Cluster {
-        &self.clusters[side as usize]
+        self.clusters[side]
     }
 
     /// The rules without a request to move.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::config::Engine;
 use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartition};
@@ -13,6 +14,7 @@ use kafka_core::batch::Batch;
 use kafka_core::client::admin::{GroupOffsets, TopicConfigs};
 use kafka_core::client::reader::{Cancellation, IsolationLevel, Reader};
 use kafka_core::error::{Error, ErrorKind};
+use logs::translation::offset::{SourceOffset, TargetOffset};
 use logs::translation::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use model::condition::Condition;
 use model::table::State;
@@ -85,7 +87,7 @@ impl Follower {
     pub fn round(
         &mut self,
         view: &View,
-        clusters: &[Cluster; 2],
+        clusters: BySide<&Cluster>,
         cancellation: &Cancellation,
     ) -> Result<Vec<Condition>, Error> {
         self.read_settings(view, clusters)?;
@@ -99,7 +101,7 @@ impl Follower {
         Ok(conditions)
     }
 
-    fn read_settings(&mut self, view: &View, [source, target]: &[Cluster; 2]) -> Result<(), Error> {
+    fn read_settings(&mut self, view: &View, BySide { source, target }: BySide<&Cluster>) -> Result<(), Error> {
         if self.are_settings_outdated() {
             self.is_watched.clear();
             self.settings_read_at = Some(Instant::now());
@@ -125,7 +127,7 @@ impl Follower {
     }
 
     /// A partition without a leader is left to the next round.
-    fn read_purges(&mut self, view: &View, [source, target]: &[Cluster; 2]) -> Result<Vec<Purge>, Error> {
+    fn read_purges(&mut self, view: &View, BySide { source, target }: BySide<&Cluster>) -> Result<Vec<Purge>, Error> {
         let mut sources = Vec::new();
         for (name, topic) in view.topics.iter().filter(|(name, _)| self.is_watched[*name]) {
             let all = (0..topic.facts.map_or(0, |facts| facts.partitions)).map(Partition);
@@ -150,9 +152,9 @@ impl Follower {
         let purges = purged.into_iter().zip(target_starts).filter_map(|((source, source_offset), target_start)| {
             let starts = TranslationRequest {
                 source: source.clone(),
-                source_offset,
+                source_offset: SourceOffset::new(source_offset),
                 target: at_target(source),
-                target_start: target_start.ok()?.0,
+                target_start: TargetOffset::new(target_start.ok()?.0),
                 is_shared: false,
             };
             Some(Purge { starts, offset_syncs: progress.get(source).map(|progress| progress.offset_syncs) })
@@ -179,13 +181,17 @@ impl Follower {
     fn find_growth(
         &mut self,
         view: &View,
-        [source, target]: &[Cluster; 2],
+        BySide { source, target }: BySide<&Cluster>,
         purges: &[Purge],
     ) -> Result<Vec<Condition>, Error> {
         let mut kept = Vec::new();
         if view.settings.engine == Engine::Batches {
             for purge in purges {
-                if self.translator.lower_bound(&purge.starts).is_some_and(|end| purge.has_copies_before(view, end)) {
+                if self
+                    .translator
+                    .lower_bound(&purge.starts)
+                    .is_some_and(|end| purge.has_copies_before(view, end.get()))
+                {
                     kept.push(&purge.starts);
                 }
             }
@@ -196,7 +202,8 @@ impl Follower {
                 source.fresh().ends(&Vec::from_iter(purges.iter().map(|purge| purge.starts.source.clone())))?;
             for (Purge { starts, .. }, ends) in purges.iter().zip(source_ends.into_iter().zip(target_ends)) {
                 if let (Ok(source_end), Ok(target_end)) = ends
-                    && target_end.0 - starts.target_start > source_end.0 - starts.source_offset
+                    && TargetOffset::new(target_end.0) - starts.target_start
+                        > SourceOffset::new(source_end.0) - starts.source_offset
                     && !view.shared.contains(&starts.source.topic)
                 {
                     kept.push(starts);
@@ -207,7 +214,7 @@ impl Follower {
         let mut growing = BTreeSet::new();
         self.recurrence.retain(|topic| view.topics.contains_key(topic));
         for starts in kept {
-            self.recurrence.observe(&starts.source, starts.source_offset, now);
+            self.recurrence.observe(&starts.source, starts.source_offset.get(), now);
             if self.recurrence.is_regular(&starts.source, now) {
                 growing.insert(&starts.source.topic);
             }
@@ -219,11 +226,11 @@ impl Follower {
     fn follow(
         &mut self,
         view: &View,
-        clusters: &[Cluster; 2],
+        clusters: BySide<&Cluster>,
         mut purges: Vec<Purge>,
         cancellation: &Cancellation,
     ) -> Result<Vec<Condition>, Error> {
-        let [source, target] = clusters;
+        let BySide { source, target } = clusters;
         let current = BTreeSet::from_iter(purges.iter().map(|purge| &purge.starts));
         self.settled.retain(|starts, _| current.contains(starts));
         purges.retain(|purge| !self.settled.contains_key(&purge.starts));
@@ -250,13 +257,13 @@ impl Follower {
         for Deletion { purge, end, is_final, .. } in deletions {
             let Some(prefix) = prefixes.get(&purge.starts.target) else { continue };
             let is_confirmed =
-                prefix.end > purge.starts.target_start || matches!(prefix.obstacle, Some(Obstacle::OtherBatch));
+                prefix.end > purge.target_start() || matches!(prefix.obstacle, Some(Obstacle::OtherBatch));
             if is_confirmed && let Some(facts) = view.topics[&purge.starts.source.topic].facts {
                 self.purged.insert(purge.starts.source.clone(), (facts.ids(), end));
             }
             let condition = match &prefix.obstacle {
                 None if prefix.end < end => {
-                    if prefix.end <= purge.starts.target_start {
+                    if prefix.end <= purge.target_start() {
                         stalled.push(&purge.starts);
                     }
                     continue;
@@ -272,7 +279,7 @@ impl Follower {
             };
             found.extend(condition.clone());
             if is_final {
-                let target_start = purge.starts.target_start.max(prefix.end);
+                let target_start = TargetOffset::new(purge.target_start().max(prefix.end));
                 self.settled.insert(TranslationRequest { target_start, ..purge.starts.clone() }, condition);
             }
         }
@@ -290,10 +297,12 @@ impl Follower {
         // A comparison that misses records may have passed copies that it did not recognise.
         let trusted = translation.filter(|translation| translation.missing == 0).map(|translation| translation.offset);
         let mut exclusive =
-            Vec::from_iter(view.originals.get(target).and_then(|originals| originals.deletable(*source_offset)));
-        let end = trusted.max(self.translator.lower_bound(&purge.starts)).unwrap_or(*target_start);
-        let synced = self.translator.exclusive_ranges(source);
-        let last_copy = last_offset_within(&synced, *target_start..end).filter(|_| !offset_syncs.hides_sequences);
+            Vec::from_iter(view.originals.get(target).and_then(|originals| originals.deletable(source_offset.get())));
+        let end = trusted.max(self.translator.lower_bound(&purge.starts)).unwrap_or(*target_start).get();
+        let synced = self.translator.exclusive_ranges(source).into_iter();
+        let synced = Vec::from_iter(synced.map(|offsets| offsets.start.get()..offsets.end.get()));
+        let last_copy =
+            if offset_syncs.hides_sequences { None } else { last_offset_within(&synced, target_start.get()..end) };
         exclusive.extend(synced);
         if offset_syncs.diverged.is_some_and(DivergedRange::is_empty) {
             // These existing records were compared with the source.
@@ -312,13 +321,18 @@ impl Follower {
 }
 
 impl Purge {
+    /// The log start offset of the target.
+    fn target_start(&self) -> i64 {
+        self.starts.target_start.get()
+    }
+
     fn first_copy(&self, view: &View) -> Option<i64> {
         let TopicPartition { topic, partition } = &self.starts.source;
         view.topics[topic].first_copies.get(partition).copied().or(self.offset_syncs.map(|syncs| syncs.first().target))
     }
 
     fn has_copies_before(&self, view: &View, target_offset: i64) -> bool {
-        self.first_copy(view).is_some_and(|first| first.max(self.starts.target_start) < target_offset)
+        self.first_copy(view).is_some_and(|first| first.max(self.target_start()) < target_offset)
     }
 }
 
@@ -356,7 +370,7 @@ struct Deletion<'a> {
 /// Deletes the route's own records before the ends. Returns how far that went, by target partition.
 fn delete(
     view: &View,
-    [source, target]: &[Cluster; 2],
+    BySide { source, target }: BySide<&Cluster>,
     deletions: &[Deletion<'_>],
     generations: &Generations,
     cancellation: &Cancellation,
@@ -366,7 +380,7 @@ fn delete(
     }
     let deletions = BTreeMap::from_iter(deletions.iter().map(|deletion| (&deletion.purge.starts.target, deletion)));
     let unknown = deletions.values().map(|Deletion { purge, end, ownership, .. }| {
-        (purge.starts.target.clone(), ownership.known_until(purge.starts.target_start)..*end)
+        (purge.starts.target.clone(), ownership.known_until(purge.target_start())..*end)
     });
     let reader = source.reader("purges", target, IsolationLevel::ReadUncommitted)?;
     let mut prefixes =
@@ -396,7 +410,7 @@ fn delete(
     let ends = prefixes.iter().map(|(partition, prefix)| (partition, prefix.end));
     let client = source.batch_client(target)?;
     let errors =
-        prefix::delete(client, ends.filter(|(partition, end)| *end > deletions[partition].purge.starts.target_start));
+        prefix::delete(client, ends.filter(|(partition, end)| *end > deletions[partition].purge.target_start()));
     for (partition, error) in errors {
         prefixes.entry(partition).and_modify(|prefix| prefix.obstacle = Some(Obstacle::Failed(error)));
     }
@@ -418,7 +432,7 @@ fn unconfirmed(
     });
     prefixes.retain(|partition, prefix| prefix.end < last_copies[partition].end);
     for (partition, prefix) in &mut prefixes {
-        prefix.end = deletions[partition].purge.starts.target_start;
+        prefix.end = deletions[partition].purge.target_start();
         // The worker reports the loss, and its next commit ends the wait.
         prefix.obstacle.take_if(|obstacle| matches!(obstacle, Obstacle::OtherBatch));
     }

@@ -24,6 +24,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::ids::{RouteName, TopicId, TopicPartition};
 use kafka_core::client::reader::Cancellation;
 use kafka_core::error::Error;
@@ -104,7 +105,8 @@ impl RouteTask for PurgesTask {
     async fn round(&mut self, round: &Round<Findings>) -> RoundResult<Findings> {
         let Self { handle, pools, route, follower, first_tick } = self;
         let context = &handle.context;
-        if let Some(tick) = first_tick.take() {
+        if let Some(tick) = *first_tick {
+            *first_tick = None;
             return Ok((RoundOutcome::Incomplete, Next::At(tick)));
         }
         let route = &*route;
@@ -123,9 +125,10 @@ impl RouteTask for PurgesTask {
         let _cancel_on_drop = cancellation.on_drop();
         // The table is read after the wait for a thread, during which an operator may have paused the route.
         let following = pools.run(
-            configs.each_ref(),
+            [&configs.source, &configs.target],
             |_| (),
-            move |clusters| {
+            move |[source, target]| {
+                let clusters = BySide { source, target };
                 let view = View::of(&log.read(), &incarnation);
                 view.map_or(Ok(Vec::new()), |view| shared.lock().round(&view, clusters, &cancellation))
             },

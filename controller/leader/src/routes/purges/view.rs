@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use logs::translation::scan::Filters;
@@ -50,10 +51,13 @@ impl View {
     }
 }
 
-/// The source and the target. `None` if the route is gone or switched.
-pub(super) fn clusters(state: &State, route: &Incarnation) -> Option<[ClusterConfig; 2]> {
+/// `None` if the route is gone or switched.
+pub(super) fn clusters(state: &State, route: &Incarnation) -> Option<BySide<ClusterConfig>> {
     let settings = &current_route(state, route)?.settings;
-    Some([state.clusters().get(&settings.source)?.clone(), state.clusters().get(&settings.target)?.clone()])
+    Some(BySide {
+        source: state.clusters().get(&settings.source)?.clone(),
+        target: state.clusters().get(&settings.target)?.clone(),
+    })
 }
 
 /// The topics that are being copied one way. A recovery keeps all records.

@@ -10,7 +10,7 @@ use common::states::MoveState;
 use kafka_core::error::Error;
 use leader::routes::groups::homes::{Homes, home_of};
 use leader::routes::groups::{GroupStatus, Move, Position, Verdict, Verdicts};
-use logs::translation::pair::SkipReason;
+use logs::translation::group_offset::SkipReason;
 use model::table::{HomeCause, Route};
 use proto::v1;
 
