@@ -1,15 +1,29 @@
-//! Runs one admin command against all controllers and reads its output; never retries.
+//! Runs one command of the binary to its end, for the tests and all harnesses. Never retries, and never judges the result.
+//!
+//! The caller blocks on the command's stderr, because polling dozens of processes would take much of a core.
 
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, PipeReader};
+use std::process::{Command, Stdio};
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
+use std::{fmt, path, thread};
 
 use serde_json::Value;
 
-use super::Fleet;
-use crate::process::Replisome;
-use crate::wait;
+use crate::scratch::Scratch;
+use crate::{child, process, wait};
 
 /// Longer than any `--timeout` of the tests, so a command always ends by itself.
 const END_DEADLINE: Duration = Duration::from_secs(60);
+
+/// How commands run. Each one gets an empty working directory, and no input.
+#[derive(Clone, Copy, Debug)]
+pub struct Cli<'a> {
+    /// A command is killed after this time.
+    pub limit: Duration,
+    pub environment: &'a [(&'a str, &'a str)],
+}
 
 /// The result of an admin command.
 #[derive(Clone, Debug)]
@@ -26,55 +40,94 @@ pub struct Output {
     pub took: Duration,
 }
 
-impl Fleet {
-    /// Runs an admin command.
-    #[track_caller]
-    pub fn cli(&self, args: &[&str]) -> Output {
-        self.cli_at(&self.addresses().join(","), args)
+/// A command without an exit code.
+#[derive(Debug)]
+pub struct Unfinished {
+    /// The signal that has ended it. `None` if it has reached the time limit.
+    pub signal: Option<i32>,
+    /// What it has written. The code is -1.
+    pub output: Output,
+}
+
+impl Cli<'_> {
+    pub fn run(&self, args: &[&str]) -> Result<Output, Unfinished> {
+        self.watch(args, |_| {})
     }
 
-    /// Runs an admin command with these controller addresses only.
-    #[track_caller]
-    pub fn cli_at(&self, controllers: &str, args: &[&str]) -> Output {
-        let environment: Vec<(&str, &str)> =
-            self.environment.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-        run(&[args, &["--controllers", controllers]].concat(), &environment)
-    }
+    /// Like [`Self::run`], and passes on each line of stderr as it appears.
+    pub fn watch(&self, args: &[&str], mut on_line: impl FnMut(&str)) -> Result<Output, Unfinished> {
+        let started = Instant::now();
+        let time_left = || self.limit.saturating_sub(started.elapsed());
+        let directory = Scratch::new("cli");
+        let stdout = directory.path().join("stdout");
+        let (reader, writer) = io::pipe().expect("create a pipe");
+        let mut command = Command::new(path::absolute(process::binary()).expect("the path of the binary"));
+        command.args(args).envs(self.environment.iter().copied()).current_dir(directory.path());
+        command.stdin(Stdio::null()).stdout(File::create(&stdout).expect("create a file")).stderr(writer);
+        let mut process = child::spawn(command).expect("start replisome");
 
-    /// Runs an admin command that must succeed.
-    #[track_caller]
-    pub fn ok(&self, args: &[&str]) -> Output {
-        let output = self.cli(args);
-        output.expect(0, &[]);
-        output
-    }
-
-    /// Runs an admin command that must succeed, and returns its JSON.
-    #[track_caller]
-    pub fn json(&self, args: &[&str]) -> Value {
-        self.ok(&[args, &["-o", "json"]].concat()).json()
-    }
-
-    /// Runs an admin command, and returns its JSON if it succeeds.
-    #[track_caller]
-    pub fn json_or_none(&self, args: &[&str]) -> Option<Value> {
-        let output = self.cli(&[args, &["-o", "json"]].concat());
-        (output.code == 0).then(|| output.json())
+        let lines = lines_of(reader);
+        let mut stderr = String::new();
+        while !time_left().is_zero()
+            && let Ok(line) = lines.recv_timeout(time_left())
+        {
+            on_line(line.trim_end_matches('\n'));
+            stderr += &line;
+        }
+        let exit = process.wait(time_left());
+        let code = exit.and_then(|exit| exit.code);
+        let output = Output {
+            command: args.join(" "),
+            code: code.unwrap_or(-1),
+            took: started.elapsed(),
+            stdout: String::from_utf8_lossy(&fs::read(stdout).expect("read the output")).into_owned(),
+            stderr,
+        };
+        wait::observe(&output);
+        match code {
+            Some(_) => Ok(output),
+            None => Err(Unfinished { signal: exit.and_then(|exit| exit.signal), output }),
+        }
     }
 }
 
-/// Runs the binary with these arguments and environment variables, and waits until it ends.
+/// Runs a command of a test with these arguments and environment variables.
+///
+/// # Panics
+/// If it does not end by itself within a minute.
 #[track_caller]
 pub fn run(args: &[&str], environment: &[(&str, &str)]) -> Output {
-    let started = Instant::now();
-    let mut process = Replisome::start_as("cli", args, environment);
-    let exit = process.wait(END_DEADLINE);
-    let took = started.elapsed();
-    let command = args.join(" ");
-    let code = exit.code.unwrap_or_else(|| panic!("{command}: ended by a signal: {exit:?}\n{}", process.tail()));
-    let output = Output { command, code, stdout: process.stdout(), stderr: process.stderr(), took };
-    wait::observe(&output);
-    output
+    match (Cli { limit: END_DEADLINE, environment }).run(args) {
+        Ok(output) => output,
+        Err(unfinished) => panic!("{unfinished}"),
+    }
+}
+
+/// The arguments of a command line. None can contain a space. They can have single quotes, as in a suggested command.
+pub fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().map(|word| word.trim_matches('\'')).collect()
+}
+
+/// The elements of an array in the JSON of a command.
+#[track_caller]
+pub fn items(list: &Value) -> &[Value] {
+    let Some(items) = list.as_array() else { panic!("no list: {list}") };
+    items
+}
+
+/// The lines keep their line breaks. A pipe has no read timeout, but a channel has one.
+fn lines_of(pipe: PipeReader) -> Receiver<String> {
+    let (sender, lines) = sync_channel(0);
+    thread::spawn(move || {
+        let mut pipe = BufReader::new(pipe);
+        let mut line = Vec::new();
+        while pipe.read_until(b'\n', &mut line).is_ok_and(|bytes| bytes > 0)
+            && sender.send(String::from_utf8_lossy(&line).into_owned()).is_ok()
+        {
+            line.clear();
+        }
+    });
+    lines
 }
 
 impl Output {
@@ -90,6 +143,11 @@ impl Output {
         }
     }
 
+    /// Whether stdout or stderr contains the text.
+    pub fn contains(&self, text: &str) -> bool {
+        self.stdout.contains(text) || self.stderr.contains(text)
+    }
+
     /// The results as JSON.
     #[track_caller]
     pub fn json(&self) -> Value {
@@ -97,9 +155,18 @@ impl Output {
     }
 }
 
-impl std::fmt::Display for Output {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Display for Output {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { command, code, stdout, stderr, took } = self;
         write!(f, "`{command}`: {code} after {took:?}\n--- stdout\n{stdout}\n--- stderr\n{stderr}")
+    }
+}
+
+impl fmt::Display for Unfinished {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.signal {
+            Some(signal) => write!(f, "ended by signal {signal}: {}", self.output),
+            None => write!(f, "killed at its time limit: {}", self.output),
+        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Fleet ── Node: one controller or worker: files, ports, process; killed, stopped, started again
-//!       ├─ cli: one admin command and its result
+//!       ├─ commands: the admin commands; `cli` runs them, also for other fleets
 //!       ├─ table: the assignment table at one moment, and what differs between two
 //!       ├─ relay: connections to the controllers, which can be slow, or cut off for single processes
 //!       └─ wire: a fake worker, leader or operator that uses the protocol directly
@@ -13,6 +13,7 @@
 
 mod certificates;
 mod cli;
+mod commands;
 mod link;
 mod node;
 mod relay;
@@ -26,7 +27,7 @@ pub mod wire;
 use std::time::Duration;
 
 pub use certificates::Certificates;
-pub use cli::{Output, run as run_cli};
+pub use cli::{Cli, Output, Unfinished, items, run as run_cli, words};
 pub use link::Link;
 pub use node::Node;
 pub use rows::Rows;

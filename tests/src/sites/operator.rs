@@ -5,13 +5,13 @@ use std::thread;
 use serde_json::Value;
 
 use super::{Side, Sites, wait_for_value};
-use crate::fleet::{Output, TIMEOUT, problems_of};
+use crate::fleet::{Output, TIMEOUT, problems_of, words};
 use crate::wait;
 
 impl Sites {
     #[track_caller]
     pub fn run(&self, command: &str) -> Output {
-        self.fleet.cli(&Vec::from_iter(command.split_whitespace()))
+        self.fleet.cli(&words(command))
     }
 
     #[track_caller]
@@ -30,7 +30,7 @@ impl Sites {
         let output = self.run(command);
         output.expect(code, &[]);
         for text in texts {
-            assert!(output.stdout.contains(text) || output.stderr.contains(text), "no {text:?} in {output}");
+            assert!(output.contains(text), "no {text:?} in {output}");
         }
         output
     }

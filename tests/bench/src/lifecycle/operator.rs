@@ -5,8 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use replisome_tests::fleet::{Fleet, Node};
-use replisome_tests::process::Replisome;
+use replisome_tests::fleet::{Cli, Fleet, Node, Unfinished, words};
 use replisome_tests::proxy::Proxy;
 use replisome_tests::wait;
 use serde::{Deserialize, Serialize};
@@ -109,26 +108,28 @@ impl Operator {
         }
         self.note(&format!("$ replisome {line}"));
         let started = Instant::now();
-        let mut process = Replisome::start_as("cli", line.split(' '), &[]);
-        let mut logged = 0;
-        let exit = wait::until_or_none(self.limit(), || {
-            let exit = process.try_wait();
-            let stderr = process.stderr();
-            let complete = stderr.rfind('\n').map_or(logged, |at| at + 1);
-            for line in stderr[logged..complete].lines() {
-                self.note(&format!("{:8.2} s  {line}", started.elapsed().as_secs_f64()));
+        let note_with_time = |text: &str| self.note(&format!("{:8.2} s  {text}", started.elapsed().as_secs_f64()));
+        let cli = Cli { limit: self.limit(), environment: &[] };
+        let output = match cli.watch(&words(&line), note_with_time) {
+            Ok(output) => {
+                note_with_time(&format!("exit code {}", output.code));
+                output
             }
-            logged = complete;
-            exit
-        });
-        self.note(&format!("{:8.2} s  {exit:?}", started.elapsed().as_secs_f64()));
-        if exit.ok_or_else(|| self.over_limit())?.code != Some(0) {
-            self.note(&process.stdout());
-            let stderr = process.stderr();
-            let error = &stderr[stderr.rfind("error:").unwrap_or(0)..];
+            Err(Unfinished { signal: Some(signal), output }) => {
+                note_with_time(&format!("ended by signal {signal}"));
+                output
+            }
+            Err(Unfinished { signal: None, .. }) => {
+                note_with_time("killed at the time limit");
+                return Err(self.over_limit());
+            }
+        };
+        if output.code != 0 {
+            self.note(&output.stdout);
+            let error = &output.stderr[output.stderr.rfind("error:").unwrap_or(0)..];
             return Err(format!("failed: {:.600}", error.trim().replace('\n', " ")));
         }
-        Ok(serde_json::from_str(&process.stdout()).unwrap_or_default())
+        Ok(serde_json::from_str(&output.stdout).unwrap_or_default())
     }
 
     /// Samples what a failover would mean for the groups. An unknown value is null.

@@ -6,10 +6,10 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
-use std::time::Instant;
+use std::time::Duration;
 
 use replisome_tests::child::{self, Child, Exit, Signal};
-use replisome_tests::fleet::{Output, Place, Table};
+use replisome_tests::fleet::{Cli, Output, Place, Table};
 use replisome_tests::network::{Host, shell};
 use replisome_tests::process;
 use replisome_tests::scratch::Scratch;
@@ -117,19 +117,11 @@ impl Fleet {
 
     /// Runs a command once.
     pub fn run(&self, args: &[&str]) -> Output {
-        let (mut command, started) = (Command::new(process::binary()), Instant::now());
-        command
-            .env("REPLISOME_CONTROLLERS", addresses().join(","))
-            .env("REPLISOME_TLS", self.path("tls/operator/chaos"));
-        let output = command.args(args).stdin(Stdio::null()).output().expect("run replisome");
-        let [stdout, stderr] = [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
-        Output {
-            command: args.join(" "),
-            code: output.status.code().unwrap_or(-1),
-            stdout,
-            stderr,
-            took: started.elapsed(),
-        }
+        let controllers = addresses().join(",");
+        let tls = self.path("tls/operator/chaos");
+        let environment = [("REPLISOME_CONTROLLERS", controllers.as_str()), ("REPLISOME_TLS", tls.as_str())];
+        let cli = Cli { limit: Duration::MAX, environment: &environment };
+        cli.run(args).unwrap_or_else(|unfinished| unfinished.output)
     }
 
     /// Runs a command that must succeed as soon as a controller leads.

@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use replisome_tests::contents::Entry;
-use replisome_tests::fleet::Place;
+use replisome_tests::fleet::{Place, items};
 use serde_json::Value;
 
 use super::account::{Account, Outcome};
 use super::application::{CUT_AT, Stay, is_compacted, is_cut, topics, topics_of};
-use super::operator::items;
 use super::sites::Sites;
 use crate::faults::check::{self, Logs, Totals};
 use crate::faults::rules::{Continues, Offsets};

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use replisome_tests::fleet::Output;
-use serde_json::Value;
+use replisome_tests::fleet::{Output, items, words};
 
 use super::ROUTES;
 use super::sites::Sites;
@@ -111,13 +110,8 @@ impl Operator<'_> {
 
     fn run(&self, command: &str) -> Output {
         self.sites.timeline.note("operator", format_args!("`{command}`"));
-        let output = self.sites.fleet.run(&Vec::from_iter(command.split(' ')));
+        let output = self.sites.fleet.run(&words(command));
         self.sites.timeline.log_command(&output);
         output
     }
-}
-
-#[track_caller]
-pub fn items(array: &Value) -> &[Value] {
-    array.as_array().expect("a JSON array")
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use replisome_tests::fleet::items;
 use replisome_tests::wait;
 use serde_json::Value;
 
-use super::{CONFLICT, Operator, Result, TIMEOUT, items, text};
+use super::{CONFLICT, Operator, Result, TIMEOUT, text};
 use crate::migrations::fleet_file::FleetFile;
 use crate::migrations::site::Route;
 

@@ -2,12 +2,10 @@
 
 mod careless;
 
-use std::process::Command;
 use std::sync::RwLock;
 use std::time::{Duration, Instant};
 
-use replisome_tests::fleet::Output;
-use replisome_tests::process::binary;
+use replisome_tests::fleet::{Cli, Output, items, words};
 use replisome_tests::wait;
 use serde_json::Value;
 
@@ -342,27 +340,13 @@ impl Operator<'_> {
         }
     }
 
-    /// Blocks until the command ends. To poll dozens of processes would take much of a core.
     fn execute(&self, command: &str, other_codes: &[i32]) -> Result<Output> {
-        let mut process = Command::new("timeout");
-        process
-            .arg("--foreground")
-            .arg(format!("{:?}", 3 * TIMEOUT))
-            .arg(binary())
-            .args(command.split(' ').map(|word| word.trim_matches('\'')));
-        process.args(["-o", "json", "--controllers", &self.controllers]);
+        let mut line = format!("{command} -o json --controllers {}", self.controllers);
         if !command.contains("--timeout") {
-            process.arg(format!("--timeout={TIMEOUT:?}"));
+            line += &format!(" --timeout={TIMEOUT:?}");
         }
-        let started = Instant::now();
-        let ended = process.output().map_err(|error| format!("`{command}`: {error}"))?;
-        let output = Output {
-            command: command.to_owned(),
-            code: ended.status.code().unwrap_or(-1),
-            stdout: String::from_utf8_lossy(&ended.stdout).into_owned(),
-            stderr: String::from_utf8_lossy(&ended.stderr).into_owned(),
-            took: started.elapsed(),
-        };
+        let cli = Cli { limit: 3 * TIMEOUT, environment: &[] };
+        let output = cli.run(&words(&line)).map_err(|unfinished| unfinished.to_string())?;
         if output.code == 0 || other_codes.contains(&output.code) { Ok(output) } else { Err(output.to_string()) }
     }
 }
@@ -376,7 +360,7 @@ fn is_change(command: &str) -> bool {
 fn is_slow(output: &Output) -> bool {
     ["no response within", "timeout while checking", "may have deleted records"]
         .iter()
-        .any(|phrase| output.stdout.contains(phrase) || output.stderr.contains(phrase))
+        .any(|phrase| output.contains(phrase))
 }
 
 fn notes(route: Route, output: &Output) -> Vec<Report> {
@@ -396,10 +380,6 @@ fn findings(route: Route, checks: &[Value], is_failover: bool) -> Vec<Report> {
 fn condition(route: Route, row: &Value, text: String) -> Report {
     let code = row["code"].as_str().unwrap_or_else(|| sentences::code_of_release_0_3(&text));
     Report::new(route, code, text)
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().unwrap_or_else(|| panic!("no list: {list}"))
 }
 
 fn text(value: &Value) -> &str {

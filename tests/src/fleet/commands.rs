@@ -1,0 +1,43 @@
+//! Runs one admin command against the controllers of a fleet; never retries.
+
+use serde_json::Value;
+
+use super::Fleet;
+use super::cli::{Output, run};
+
+impl Fleet {
+    /// Runs an admin command.
+    #[track_caller]
+    pub fn cli(&self, args: &[&str]) -> Output {
+        self.cli_at(&self.addresses().join(","), args)
+    }
+
+    /// Runs an admin command with these controller addresses only.
+    #[track_caller]
+    pub fn cli_at(&self, controllers: &str, args: &[&str]) -> Output {
+        let environment: Vec<(&str, &str)> =
+            self.environment.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        run(&[args, &["--controllers", controllers]].concat(), &environment)
+    }
+
+    /// Runs an admin command that must succeed.
+    #[track_caller]
+    pub fn ok(&self, args: &[&str]) -> Output {
+        let output = self.cli(args);
+        output.expect(0, &[]);
+        output
+    }
+
+    /// Runs an admin command that must succeed, and returns its JSON.
+    #[track_caller]
+    pub fn json(&self, args: &[&str]) -> Value {
+        self.ok(&[args, &["-o", "json"]].concat()).json()
+    }
+
+    /// Runs an admin command, and returns its JSON if it succeeds.
+    #[track_caller]
+    pub fn json_or_none(&self, args: &[&str]) -> Option<Value> {
+        let output = self.cli(&[args, &["-o", "json"]].concat());
+        (output.code == 0).then(|| output.json())
+    }
+}
