@@ -11,10 +11,10 @@ use std::{fs, io, thread};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::metadata::Metadata;
 
-use crate::bulk_client::BulkClient;
 use crate::child::{self, Child, Signal};
 use crate::jars::{self, Jars, SHORT_LIVED};
 use crate::scratch::{self, Scratch};
+use crate::socket_client::SocketClient;
 use crate::{admin, contents, load, ports, wait};
 
 const START_DEADLINE: Duration = Duration::from_secs(90);
@@ -128,7 +128,7 @@ pub fn shared_with_users() -> &'static KafkaCluster {
 
 /// A broker creates its coordinators when they are first used. Whichever test comes first would have to wait for that.
 fn with_coordinators(cluster: KafkaCluster) -> KafkaCluster {
-    BulkClient::connect(cluster.bootstrap());
+    SocketClient::connect(cluster.bootstrap());
     cluster
 }
 

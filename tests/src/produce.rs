@@ -23,7 +23,7 @@ pub type HeaderField = (String, Option<Vec<u8>>);
 pub struct NewRecord {
     /// The partition it goes to.
     pub partition: i32,
-    /// Milliseconds since 1970. `None` means now, and so does 0, because librdkafka cannot write timestamp 0.
+    /// Milliseconds since 1970. `None` means now. For a [`Producer`], so does 0, which librdkafka cannot write.
     pub timestamp: Option<i64>,
     /// Null or bytes.
     pub key: Option<Vec<u8>>,

@@ -7,8 +7,6 @@ use kafka_protocol::messages::write_txn_markers_response::{
 };
 use kafka_protocol::messages::{ProduceRequest, WriteTxnMarkersRequest};
 
-use crate::raw_produce::crc32c;
-
 // Where fields are in a batch (`DefaultRecordBatch`).
 const LENGTH_AT: usize = 8;
 const LEADER_EPOCH_AT: usize = 12;
@@ -112,4 +110,19 @@ pub(super) fn erase(batches: &mut Option<Bytes>, fields: Erased) {
         start = end;
     }
     *batches = bytes.into();
+}
+
+fn crc32c(bytes: &[u8]) -> u32 {
+    let step = |crc: u32, _| if crc & 1 == 1 { (crc >> 1) ^ 0x82F6_3B78 } else { crc >> 1 };
+    !bytes.iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checksums_are_those_of_rfc_3720() {
+        assert_eq!((crc32c(&[0; 32]), crc32c(&[0xFF; 32])), (0x8A91_36AA, 0x62A8_AB43));
+    }
 }

@@ -20,7 +20,7 @@ pub use application::{Application, Client, Progress};
 pub use journal::Difference;
 
 use crate::admin::Admin;
-use crate::bulk_client::BulkClient;
+use crate::socket_client::SocketClient;
 use crate::compare::assert_equal;
 use crate::contents::{self, Record};
 use crate::fleet::{Fleet, TIMEOUT};
@@ -63,7 +63,7 @@ impl Sites {
     pub fn new(fleet: Fleet, (west, east): (&KafkaCluster, &KafkaCluster)) -> Self {
         let clusters = [west.bootstrap(), east.bootstrap()].map(|bootstrap| {
             // Creating the coordinators can take longer than a switch waits.
-            BulkClient::connect(bootstrap);
+            SocketClient::connect(bootstrap);
             Cluster {
                 bootstrap: bootstrap.to_owned(),
                 proxy: Proxy::to(bootstrap),

@@ -4,11 +4,11 @@ use std::slice::from_ref;
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::bulk_client::{Batch, BulkClient, PerPartition};
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::each;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::proxy::{Proxy, RoundTrips};
+use replisome_tests::socket_client::{Batch, PerPartition, SocketClient};
 use replisome_tests::wait;
 
 /// More gaps than the offset syncs of a partition can describe, so a translation must read records.
@@ -33,8 +33,8 @@ fn ten_times_the_partitions_need_at_most_twice_the_round_trips() {
 /// For two transactional topics with this many partitions each. One of them is compacted.
 fn count_round_trips(partitions: i32) -> [(&'static str, u64); 3] {
     let (west, east) = shared();
-    let source = BulkClient::connect(west.bootstrap());
-    let target = BulkClient::connect(east.bootstrap());
+    let source = SocketClient::connect(west.bootstrap());
+    let target = SocketClient::connect(east.bootstrap());
     let name = format!("round-trips-{partitions}");
     let topics = ["delete", "compact"].map(|policy| {
         let topic = format!("{name}-{policy}");

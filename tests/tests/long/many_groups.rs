@@ -1,18 +1,14 @@
 //! Thousands of consumer groups, with a distant source and a distant target.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use kafka_protocol::messages::{ApiKey, OffsetCommitRequest, RequestHeader};
-use kafka_protocol::protocol::{Encodable, StrBytes};
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{each, records, wait_for_state};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::produce::Producer;
 use replisome_tests::proxy::Proxy;
+use replisome_tests::socket_client::{PerPartition, SocketClient};
 use replisome_tests::wait;
 
 const GROUPS: usize = 4_000;
@@ -21,25 +17,11 @@ const TOPIC: &str = "crowded";
 
 /// Commits an offset for each group. A client for each would take minutes.
 fn commit_all(bootstrap: &str, groups: &[String], offset: i64) {
-    /// The oldest one of Kafka 4. Its answer ends with the error code.
-    const VERSION: i16 = 2;
+    let offsets = PerPartition::from([((TOPIC.to_owned(), 0), offset)]);
     each(&Vec::from_iter(groups.chunks(GROUPS / 8)), |groups| {
-        let mut socket = TcpStream::connect(bootstrap).expect("connect to the broker");
+        let client = SocketClient::connect(bootstrap);
         for group in *groups {
-            let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-            let topic = OffsetCommitRequestTopic::default().with_name(StrBytes::from(TOPIC).into());
-            let request = OffsetCommitRequest::default().with_group_id(StrBytes::from(group.clone()).into());
-            let request = request.with_topics(vec![topic.with_partitions(vec![partition])]);
-            let header = RequestHeader::default().with_request_api_key(ApiKey::OffsetCommit as i16);
-            let mut bytes = Vec::new();
-            header.with_request_api_version(VERSION).encode(&mut bytes, 1).expect("a header");
-            request.encode(&mut bytes, VERSION).expect("a request");
-            socket.write_all(&[&(bytes.len() as u32).to_be_bytes(), &bytes[..]].concat()).expect("send it");
-            let mut length = [0; 4];
-            socket.read_exact(&mut length).expect("the broker answers");
-            let mut answer = vec![0; u32::from_be_bytes(length) as usize];
-            socket.read_exact(&mut answer).expect("the whole answer");
-            assert!(answer.ends_with(&[0, 0]), "group {group}: {answer:?}");
+            client.commit(group, &offsets);
         }
     });
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::bulk_client::{Batch, BulkClient, PerPartition};
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::FROZEN;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::process::Replisome;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::Proxy;
+use replisome_tests::socket_client::{Batch, PerPartition, SocketClient};
 use replisome_tests::{contents, wait};
 use serde_json::Value;
 
@@ -38,7 +38,7 @@ fn verify_finds_one_stale_key_among_ten_million_and_the_leader_keeps_its_budget(
     fleet.worker("w1").stop(TIMEOUT);
     fleet.kill_controllers();
     delete_stale_key(west.bootstrap());
-    let client = BulkClient::connect(west.bootstrap());
+    let client = SocketClient::connect(west.bootstrap());
     for first in (0..KEYS).step_by(KEYS_PER_BATCH as usize) {
         let batch: Batch = (first..first + KEYS_PER_BATCH).map(|key| (key.to_be_bytes().to_vec(), vec![1])).collect();
         client.produce(PerPartition::from([((NAME.to_owned(), 0), batch)]));

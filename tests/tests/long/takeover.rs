@@ -6,7 +6,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::bulk_client::{Batch, BulkClient, PerPartition};
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents::{self, Record};
 use replisome_tests::fleet::{Fleet, TIMEOUT};
@@ -17,6 +16,7 @@ use replisome_tests::load::numbered;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
 use replisome_tests::sites::{Side, Sites};
+use replisome_tests::socket_client::{Batch, PerPartition, SocketClient};
 use replisome_tests::{mirror_maker_2, wait};
 
 const TOPICS: [&str; 3] = ["succeeded-plain", "succeeded-ledger", "succeeded-table"];
@@ -95,7 +95,7 @@ fn a_fleet_continues_after_a_killed_mirror_maker_2_and_a_new_fleet_after_that_on
 fn a_new_fleet_continues_1200_distant_partitions_timed() {
     const RECORDS: i64 = 500;
     let (west, east) = KafkaCluster::start_pair("takeover", Options::default());
-    let source = BulkClient::connect(west.bootstrap());
+    let source = SocketClient::connect(west.bootstrap());
     let topics = Vec::from_iter((0..12).map(|number| format!("distant-{number}")));
     for (topic, policy) in topics.iter().zip(["delete", "compact"].into_iter().cycle()) {
         source.create_topics(from_ref(topic), 100, policy);

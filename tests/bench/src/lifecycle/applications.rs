@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use replisome_tests::bulk_client::{Batch, BulkClient, PerPartition, TransactionalProducer};
+use replisome_tests::socket_client::{Batch, SocketClient, PerPartition, TransactionalProducer};
 use replisome_tests::wait;
 
 use super::options::{Kind, Options, group_name, topic_name};
@@ -37,7 +37,7 @@ struct Shared {
 
 struct Writer {
     shared: Arc<Shared>,
-    client: BulkClient,
+    client: SocketClient,
     producer: TransactionalProducer,
     draws: u64,
 }
@@ -52,7 +52,7 @@ impl Applications {
             journal: Mutex::default(),
             ends: Mutex::default(),
         });
-        let client = BulkClient::connect(bootstrap);
+        let client = SocketClient::connect(bootstrap);
         for (kind, policy) in [(Kind::Plain, "delete"), (Kind::Transactional, "delete"), (Kind::Compacted, "compact")] {
             let topics = (0..options.topics).filter(|topic| Kind::of(*topic) == kind).map(topic_name);
             client.create_topics(&Vec::from_iter(topics), options.partitions, policy);
@@ -81,7 +81,7 @@ impl Applications {
         self.shared.is_running.store(true, Ordering::Relaxed);
         let mut writer = Writer::start(&self.shared, bootstrap);
         self.repeat(TICK, length, move |_| writer.write_skewed(RECORDS_PER_TICK));
-        let client = BulkClient::connect(bootstrap);
+        let client = SocketClient::connect(bootstrap);
         let shared = self.shared.clone();
         let groups = shared.options.groups;
         self.repeat(COMMIT_INTERVAL / groups, length, move |turn| shared.advance(&client, turn % groups));
@@ -100,7 +100,7 @@ impl Applications {
 
     /// Lets all groups read to the end.
     pub fn catch_up(&self, bootstrap: &str) {
-        let client = BulkClient::connect(bootstrap);
+        let client = SocketClient::connect(bootstrap);
         for group in 0..self.shared.options.groups {
             client.commit(&group_name(group), &self.shared.ends_of(group));
         }
@@ -139,7 +139,7 @@ impl Applications {
 
 impl Shared {
     /// Each seventh group has read only a quarter of its partitions' offsets.
-    fn advance(&self, client: &BulkClient, group: u32) {
+    fn advance(&self, client: &SocketClient, group: u32) {
         let name = group_name(group);
         let mut offsets = self.ends_of(group);
         if group.is_multiple_of(7) {
@@ -160,7 +160,7 @@ impl Shared {
 impl Writer {
     /// Writes one record to each partition, so all ends are those of this cluster.
     fn start(shared: &Arc<Shared>, bootstrap: &str) -> Self {
-        let client = BulkClient::connect(bootstrap);
+        let client = SocketClient::connect(bootstrap);
         let producer = client.init_transactions("lifecycle");
         let mut writer = Self { shared: shared.clone(), client, producer, draws: 0 };
         writer.write(0..shared.options.partition_count());

@@ -8,8 +8,8 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 use replisome_tests::admin::{Admin, client_config};
-use replisome_tests::bulk_client::{BulkClient, PerPartition};
 use replisome_tests::groups::each;
+use replisome_tests::socket_client::{PerPartition, SocketClient};
 
 use super::applications::record_id;
 use super::options::{Options, group_name};
@@ -68,7 +68,7 @@ pub fn after_switch(
             }
         }
     }
-    let clients = clusters.map(BulkClient::connect);
+    let clients = clusters.map(SocketClient::connect);
     for group in 0..options.groups {
         let name = group_name(group);
         let committed = clients.each_ref().map(|client| client.committed(&name));

@@ -17,10 +17,10 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use replisome_tests::bulk_client::BulkClient;
 use replisome_tests::groups::each;
 use replisome_tests::kafka_cluster::{self, KafkaCluster};
 use replisome_tests::proxy::Proxy;
+use replisome_tests::socket_client::SocketClient;
 use replisome_tests::wait;
 use serde_json::{Value, json};
 
@@ -67,7 +67,7 @@ pub fn measure(options: Options, folder: &Path) -> Result<Vec<Step>, String> {
     let (west, east) = KafkaCluster::start_pair("lifecycle", brokers);
     let clusters = [west.bootstrap(), east.bootstrap()];
     // A target in use has its coordinators.
-    BulkClient::connect(east.bootstrap());
+    SocketClient::connect(east.bootstrap());
     let applications = Applications::create(options, west.bootstrap());
     let log = folder.join("lifecycle.log");
     let operator = Operator::start(options, clusters, &log);

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::client_config;
-use replisome_tests::bulk_client::BulkClient;
 use replisome_tests::fleet::run_cli;
+use replisome_tests::socket_client::SocketClient;
 use replisome_tests::wait;
 use serde_json::{Value, json};
 
@@ -50,8 +50,8 @@ impl Run<'_> {
     /// The time from one sync to the next: the group commits all the time, so each sync changes its offsets at the target.
     fn measure_sync(&mut self, group: u32) -> Option<Duration> {
         let name = group_name(group);
-        let source = BulkClient::connect(self.clusters[self.active]);
-        let target = BulkClient::connect(self.clusters[1 - self.active]);
+        let source = SocketClient::connect(self.clusters[self.active]);
+        let target = SocketClient::connect(self.clusters[1 - self.active]);
         let mut times = Vec::new();
         let is_measured = self.operator.step("group sync", |operator| {
             let deadline = Instant::now() + operator.limit();

@@ -42,7 +42,6 @@ use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 
 pub use choices::BLOCK;
 use choices::{Choices, WAVE};
-use client::Client;
 use outcome::Outcome;
 use site::Site;
 
@@ -100,7 +99,8 @@ fn start_cluster(site: Site) -> KafkaCluster {
         properties.extend(setup::EAST_DEFAULTS);
     }
     let cluster = KafkaCluster::start(&site.to_string(), Options { properties: &properties, ..Options::default() });
-    Client::connect(cluster.bootstrap()).start_coordinators();
+    // The first connection starts the coordinators.
+    client::connect(cluster.bootstrap());
     cluster
 }
 

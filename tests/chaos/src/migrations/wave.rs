@@ -8,7 +8,7 @@ use replisome_tests::fleet::{Fleet, Node};
 use replisome_tests::proxy::Proxy;
 
 use super::choices::{Choice, Choices};
-use super::client::Client;
+use super::client;
 use super::migration::Migration;
 use super::outcome::Outcome;
 use super::schemas::{self, Registries};
@@ -67,9 +67,10 @@ pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
     });
 
     drop(fleet);
+    // Later fleets need not list these topics and groups. A failure only costs that time.
     let prefixes = Vec::from_iter(wave.iter().map(|choices| choices.prefix()));
     for broker in brokers {
-        Client::connect(broker).delete_all(|name| prefixes.iter().any(|prefix| name.contains(prefix)));
+        client::connect(broker).delete_all(|name| prefixes.iter().any(|prefix| name.contains(prefix)));
     }
     outcomes
 }

@@ -67,7 +67,7 @@ impl Applications<'_> {
         if consumer != External {
             let group = self.choices.group(consumer);
             let member = self.members.entry((consumer, site)).or_insert_with(|| client.join(&group, &topic));
-            client.commit(&group, Some(&*member), &topic, offsets);
+            client.commit_in(&group, Some(&*member), &topic, offsets);
         }
         total
     }
@@ -143,7 +143,7 @@ impl Applications<'_> {
                 self.model.on_reset(Mover, record.id);
             }
         }
-        self.clients[West as usize].commit(&self.choices.group(Mover), None, &self.choices.topic(West), offsets);
+        self.clients[West as usize].commit_in(&self.choices.group(Mover), None, &self.choices.topic(West), offsets);
         format!("reset: {}", self.position(Mover, West))
     }
 
@@ -161,7 +161,7 @@ impl Applications<'_> {
         let (client, topic) = self.at(East);
         let member = client.join(&group, &topic);
         let ends = client.end_offsets(&topic);
-        client.commit(&group, Some(&member), &topic, &ends);
+        client.commit_in(&group, Some(&member), &topic, &ends);
         client.leave(&group, member);
         format!("a tester reads at east with group {group} up to {ends:?}")
     }
@@ -181,6 +181,6 @@ impl Applications<'_> {
 
     fn committed(&self, group: Consumer, site: Site) -> Offsets {
         let (client, topic) = self.at(site);
-        client.committed(&self.choices.group(group), &topic)
+        client.committed_in(&self.choices.group(group), &topic)
     }
 }

@@ -8,10 +8,11 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, UNIX_EPOCH};
 
 use replisome_tests::random::Random;
+use replisome_tests::socket_client::{Member, SocketClient, TransactionalProducer};
 use replisome_tests::wait;
 
 use super::choices::{Choice, Choices};
-use super::client::{Client, Member, Producer, Transaction};
+use super::client::{self, Transaction};
 use super::filter;
 use super::model::{Consumer, Harm, Model, Offsets, Quantity, Record, RecordId, Topic, Write};
 use super::schemas::{Registries, Serializers};
@@ -39,7 +40,7 @@ pub struct Applications<'a> {
     /// Whether the second group keeps running at the source of a switch.
     pub is_mover_staying: bool,
     choices: &'a Choices,
-    clients: [Client; 3],
+    clients: [SocketClient; 3],
     serializers: Serializers<'a>,
     random: Random,
     producers: Vec<Instance>,
@@ -47,7 +48,7 @@ pub struct Applications<'a> {
     members: BTreeMap<(Consumer, Site), Member>,
     is_group_resting: bool,
     /// The open transaction at west. The model gets its records at the commit.
-    open_transaction: Option<(Producer, Vec<Write>)>,
+    open_transaction: Option<(TransactionalProducer, Vec<Write>)>,
     next_id: RecordId,
     next_key: i32,
 }
@@ -77,7 +78,7 @@ impl<'a> Applications<'a> {
             model: Model::default(),
             is_mover_staying: false,
             choices,
-            clients: brokers.map(Client::connect),
+            clients: brokers.map(client::connect),
             serializers: Serializers::new(choices, registries),
             random: Random::new(choices.seed),
             producers: choices.origins().iter().map(|&origin| Instance { origin, site: origin, run: 0 }).collect(),
@@ -143,7 +144,7 @@ impl<'a> Applications<'a> {
             Action::AwaitStandby => self.await_standby(),
             Action::CommitMirrorGroup => {
                 let (client, topic) = self.at(Site::West);
-                client.commit(&self.choices.mirror_group(), None, &topic, &client.start_offsets(&topic));
+                client.commit_in(&self.choices.mirror_group(), None, &topic, &client.start_offsets(&topic));
                 format!("commit the start offsets at west for group {}", self.choices.mirror_group())
             }
             Action::AwaitCleaner => self.await_cleaner(),
@@ -195,7 +196,7 @@ impl<'a> Applications<'a> {
         }
     }
 
-    pub fn client(&self, site: Site) -> &Client {
+    pub fn client(&self, site: Site) -> &SocketClient {
         &self.clients[site as usize]
     }
 
@@ -247,7 +248,7 @@ impl<'a> Applications<'a> {
     pub fn check_second_topic(&self) -> Result<(), String> {
         for site in [Site::West, Site::East] {
             let topic = self.choices.other_topic(site);
-            let records = self.client(site).read(&topic, &mut |_, _| String::new()).len();
+            let records = self.client(site).read(&topic).len();
             if records != 1 {
                 return Err(format!("topic {topic} at {site} has {records} records instead of 1"));
             }
@@ -281,13 +282,13 @@ impl<'a> Applications<'a> {
     }
 
     pub fn check_recovered(&mut self, site: Site, topic: &str) {
-        let log = self.clients[site as usize].read(topic, &mut self.serializers.deserializer(site, topic));
+        let log = client::read(self.client(site), topic, self.serializers.deserializer(site, topic));
         self.model.check_recovered(site, &log);
     }
 
     fn read(&self, site: Site) -> Vec<Record> {
         let (client, topic) = self.at(site);
-        client.read(&topic, &mut self.serializers.deserializer(site, &topic))
+        client::read(client, &topic, self.serializers.deserializer(site, &topic))
     }
 
     fn create_topic(&mut self, site: Site, partitions: i32) -> String {
@@ -315,7 +316,8 @@ impl<'a> Applications<'a> {
         let value = Some(String::new());
         let record =
             Record { id: OTHER_RECORD, key: String::new(), value, timestamp: now_ms(), partition: 0, offset: 0 };
-        self.client(site).produce(&topic, &mut [record], &|_| (b"key".to_vec(), Some(b"value".to_vec())), None);
+        let serialize = |_: &Record| (b"key".to_vec(), Some(b"value".to_vec()));
+        client::produce(self.client(site), &topic, &mut [record], serialize, None);
         format!("create {topic} at {site}")
     }
 
@@ -386,8 +388,8 @@ impl<'a> Applications<'a> {
             offset: 0,
         }));
         let serialize = |record: &Record| self.serializers.serialize(origin, site, record);
-        let producer = (transaction != Transaction::None).then(|| client.begin(&topic, &records));
-        let has_broker_time = client.produce(&topic, &mut records, &serialize, producer.as_ref());
+        let mut producer = (transaction != Transaction::None).then(|| client::begin(client, &topic, &records));
+        let has_broker_time = client::produce(client, &topic, &mut records, serialize, producer.as_mut());
         let writes = Vec::from_iter(records.into_iter().zip(updates).map(|(record, update)| {
             let dropped_for = filter::dropped_for(self.choices, site, &record);
             Write { origin, site, run, key_hash: update.key(), has_broker_time, dropped_for, record }
@@ -395,9 +397,9 @@ impl<'a> Applications<'a> {
         match (producer, transaction) {
             (None, _) => self.on_writes(writes),
             (Some(producer), Transaction::LeaveOpen) => self.open_transaction = Some((producer, writes)),
-            (Some(producer), Transaction::Abort) => client.end(&topic, &producer, transaction),
+            (Some(producer), Transaction::Abort) => client::end(client, &topic, &producer, transaction),
             (Some(producer), _) => {
-                client.end(&topic, &producer, transaction);
+                client::end(client, &topic, &producer, transaction);
                 self.on_writes(writes);
             }
         }
@@ -407,7 +409,7 @@ impl<'a> Applications<'a> {
     fn commit_transaction(&mut self) -> String {
         let (producer, writes) = self.open_transaction.take().expect("an earlier step has begun it");
         let (client, topic) = self.at(Site::West);
-        client.end(&topic, &producer, Transaction::Commit);
+        client::end(client, &topic, &producer, Transaction::Commit);
         self.on_writes(writes);
         "commit the open transaction".to_owned()
     }
@@ -439,7 +441,7 @@ impl<'a> Applications<'a> {
     }
 
     /// The client of a site, and the name of the topic there.
-    fn at(&self, site: Site) -> (&Client, String) {
+    fn at(&self, site: Site) -> (&SocketClient, String) {
         (&self.clients[site as usize], self.choices.topic(site))
     }
 }

@@ -1,4 +1,4 @@
-//! Consumer groups with one member, in the classic protocol.
+//! Consumer groups with at most one member, in the classic protocol.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
@@ -11,10 +11,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
-use super::{Client, TIMEOUT_MS, text};
-use crate::migrations::model::Offsets;
+use super::{Offsets, PerPartition, SocketClient, by_topic, first_error, text};
 
-/// Kafka's default limit. It outlasts a migration, so a member needs no heartbeats.
+/// Kafka's default limit. It outlasts a test, so a member needs no heartbeats.
 const SESSION_TIMEOUT_MS: i32 = 1_800_000;
 const CONSUMER_PROTOCOL_VERSION: i16 = 0;
 
@@ -23,7 +22,7 @@ pub struct Member {
     generation: i32,
 }
 
-impl Client {
+impl SocketClient {
     /// Joins a group without members, and takes all partitions of the topic.
     pub fn join(&self, group: &str, topic: &str) -> Member {
         let subscription = ConsumerProtocolSubscription::default().with_topics(vec![text(topic)]);
@@ -32,7 +31,7 @@ impl Client {
         let request = JoinGroupRequest::default()
             .with_group_id(text(group))
             .with_session_timeout_ms(SESSION_TIMEOUT_MS)
-            .with_rebalance_timeout_ms(TIMEOUT_MS)
+            .with_rebalance_timeout_ms(self.timeout_ms())
             .with_protocol_type(text("consumer"))
             .with_protocols(vec![protocol]);
         // Later versions need a second request with the member id.
@@ -59,27 +58,52 @@ impl Client {
         self.call(2, &request, |response| response.error_code);
     }
 
-    /// Without a member, it commits like an operator's tool, which needs an empty group.
-    pub fn commit(&self, group: &str, member: Option<&Member>, topic: &str, offsets: &Offsets) {
-        let partitions = offsets.iter().map(|(partition, offset)| {
-            OffsetCommitRequestPartition::default().with_partition_index(*partition).with_committed_offset(*offset)
+    /// Commits like an operator's tool, which needs an empty group.
+    pub fn commit(&self, group: &str, offsets: &PerPartition<i64>) {
+        self.commit_as(group, None, offsets);
+    }
+
+    /// Without a member, it commits like [`Self::commit`].
+    pub fn commit_in(&self, group: &str, member: Option<&Member>, topic: &str, offsets: &Offsets) {
+        let offsets = offsets.iter().map(|(partition, offset)| ((topic.to_owned(), *partition), *offset));
+        self.commit_as(group, member, &offsets.collect());
+    }
+
+    fn commit_as(&self, group: &str, member: Option<&Member>, offsets: &PerPartition<i64>) {
+        let partitions = offsets.iter().map(|((topic, index), offset)| {
+            (
+                topic.clone(),
+                OffsetCommitRequestPartition::default().with_partition_index(*index).with_committed_offset(*offset),
+            )
         });
-        let topic = OffsetCommitRequestTopic::default().with_name(text(topic)).with_partitions(partitions.collect());
-        let mut request = OffsetCommitRequest::default().with_group_id(text(group)).with_topics(vec![topic]);
+        let topics = by_topic(partitions).map(|(topic, partitions)| {
+            OffsetCommitRequestTopic::default().with_name(text(&topic)).with_partitions(partitions)
+        });
+        let mut request = OffsetCommitRequest::default().with_group_id(text(group)).with_topics(topics.collect());
         if let Some(member) = member {
             request = request.with_member_id(member.id.clone()).with_generation_id_or_member_epoch(member.generation);
         }
         self.call(7, &request, |response| {
-            let mut codes = response.topics[0].partitions.iter().map(|partition| partition.error_code);
-            codes.find(|code| *code != 0).unwrap_or(0)
+            first_error(
+                response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code),
+            )
         });
     }
 
-    pub fn committed(&self, group: &str, topic: &str) -> Offsets {
+    pub fn committed(&self, group: &str) -> PerPartition<i64> {
         let request = OffsetFetchRequest::default().with_group_id(text(group)).with_topics(None);
-        let topics = self.call(5, &request, |response| response.error_code).topics;
-        let partitions = topics.iter().filter(|found| found.name.as_str() == topic).flat_map(|found| &found.partitions);
-        partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect()
+        let mut offsets = PerPartition::new();
+        for topic in self.call(5, &request, |response| response.error_code).topics {
+            for partition in &topic.partitions {
+                offsets.insert((topic.name.as_str().to_owned(), partition.partition_index), partition.committed_offset);
+            }
+        }
+        offsets
+    }
+
+    pub fn committed_in(&self, group: &str, topic: &str) -> Offsets {
+        let in_topic = self.committed(group).into_iter().filter(|((name, _), _)| name == topic);
+        in_topic.map(|((_, partition), offset)| (partition, offset)).collect()
     }
 
     pub fn delete_group(&self, group: &str) {

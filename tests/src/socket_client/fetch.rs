@@ -1,38 +1,31 @@
 //! Reads a topic like a consumer with `isolation.level=read_committed`.
 
-use bytes::{Buf, Bytes};
+use bytes::Buf;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
-use kafka_protocol::records::{RecordBatchDecoder, TimestampType};
-use replisome_tests::wait;
+use kafka_protocol::records::{NO_TIMESTAMP, RecordBatchDecoder, TimestampType};
 
-use super::{Client, ID_HEADER, RETRY_BACKOFF, TIMEOUT, text};
-use crate::migrations::model::{Offsets, Record, RecordId};
+use super::{EARLIEST, LATEST, Offsets, SocketClient, text};
+use crate::contents::Record;
+use crate::wait;
 
-const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
 const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
-/// More than any partition has, so no batch is cut off.
+/// No partition may have more, because the decoder fails at a batch that is cut off.
 const FETCH_BYTES_MAX: i32 = 8 << 20;
 /// The positions of two fields in the header of a batch, which the decoder does not return.
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
 
-/// Takes `"key"` or `"value"` and its bytes, and returns its text.
-type Deserializer<'a> = dyn FnMut(&'static str, &[u8]) -> String + 'a;
-
-impl Client {
-    /// All records, ordered by partition and offset.
-    pub fn read(&self, topic: &str, deserialize: &mut Deserializer<'_>) -> Vec<Record> {
+impl SocketClient {
+    /// All records, ordered by partition and offset. Of headers with the same key, a record has only the last.
+    pub fn read(&self, topic: &str) -> Vec<Record> {
         let mut log = Vec::new();
         for (partition, end) in self.end_offsets(topic) {
-            log.extend(wait::until("a partition is read", TIMEOUT, || {
-                self.read_partition(topic, partition, end, deserialize)
-            }));
+            log.extend(wait::until("a partition is read", self.timeout, || self.read_partition(topic, partition, end)));
         }
         log
     }
@@ -46,9 +39,9 @@ impl Client {
     }
 
     /// The coordinator writes the markers of a transaction after its response.
-    pub(super) fn await_markers(&self, topic: &str) {
-        wait::until_true("the transaction has ended", TIMEOUT, || {
-            wait::pass(RETRY_BACKOFF);
+    pub fn await_markers(&self, topic: &str) {
+        wait::until_true("the transaction has ended", self.timeout, || {
+            wait::pass(self.retry_backoff);
             self.list_offsets(topic, LATEST, READ_COMMITTED) == self.end_offsets(topic)
         });
     }
@@ -69,13 +62,7 @@ impl Client {
     }
 
     /// `None` if retention overtakes the reader, or a response is empty.
-    fn read_partition(
-        &self,
-        topic: &str,
-        partition: i32,
-        end: i64,
-        deserialize: &mut Deserializer<'_>,
-    ) -> Option<Vec<Record>> {
+    fn read_partition(&self, topic: &str, partition: i32, end: i64) -> Option<Vec<Record>> {
         let mut log = Vec::new();
         let mut next = self.list_offset(topic, partition, EARLIEST, READ_COMMITTED);
         while next < end {
@@ -90,15 +77,14 @@ impl Client {
                     code if code == ResponseError::OffsetOutOfRange.code() => 0,
                     code => code,
                 });
-            next = decode(response.responses[0].partitions.remove(0), next, deserialize, &mut log)?;
+            next = decode(response.responses[0].partitions.remove(0), next, &mut log)?;
         }
         Some(log)
     }
 }
 
 /// Appends the committed records from offset `first` on. Returns the offset after the last batch.
-fn decode(data: PartitionData, first: i64, deserialize: &mut Deserializer<'_>, log: &mut Vec<Record>) -> Option<i64> {
-    let string = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
+fn decode(data: PartitionData, first: i64, log: &mut Vec<Record>) -> Option<i64> {
     let mut aborted = data.aborted_transactions.unwrap_or_default();
     let mut bytes = data.records?;
     let mut next = None;
@@ -116,18 +102,16 @@ fn decode(data: PartitionData, first: i64, deserialize: &mut Deserializer<'_>, l
             if record.control || record.transactional && transaction.is_some() || record.offset < first {
                 continue;
             }
-            let id = record.headers.get(ID_HEADER.as_bytes()).and_then(|id| string(id.as_ref()?).parse().ok());
+            let timestamp =
+                if record.timestamp_type == TimestampType::LogAppend { max_timestamp } else { record.timestamp };
+            let headers = record.headers.into_iter().map(|(key, value)| (key.to_string(), value.map(Vec::from)));
             log.push(Record {
-                id: id.unwrap_or(RecordId::MAX),
-                key: record.key.as_deref().map(|bytes| deserialize("key", bytes)).unwrap_or_default(),
-                value: record.value.as_deref().map(|bytes| deserialize("value", bytes)),
-                timestamp: if record.timestamp_type == TimestampType::LogAppend {
-                    max_timestamp
-                } else {
-                    record.timestamp
-                },
                 partition: data.partition_index,
                 offset: record.offset,
+                timestamp: (timestamp != NO_TIMESTAMP).then_some(timestamp),
+                key: record.key.map(Vec::from),
+                value: record.value.map(Vec::from),
+                headers: headers.collect(),
             });
         }
     }
