@@ -11,7 +11,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * Sends the words of each input line to the partitions in turn, and then prints "acknowledged". The records are those of
- * tests/src/sites/journal.rs. Arguments: bootstrap address and topic.
+ * tests/src/sites/records.rs. Arguments: bootstrap address and topic.
  */
 public class LineProducer {
     public static void main(String[] args) throws Exception {

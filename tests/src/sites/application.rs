@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
+use std::{mem, thread};
 
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::journal::{Difference, records};
+use super::records::{Difference, new_ids, records};
 use super::{Side, Sites};
 use crate::fleet::TIMEOUT;
 use crate::jars::Jars;
 use crate::java::Program;
 use crate::produce::Producer;
+use crate::threads::Threads;
 use crate::{admin, wait};
 
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
@@ -40,7 +41,7 @@ pub enum Client {
 pub struct Application {
     name: String,
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
+    thread: Threads<()>,
 }
 
 /// What an application has written or read.
@@ -55,7 +56,6 @@ pub struct Progress {
 #[derive(Default)]
 struct Shared {
     has_joined: AtomicBool,
-    must_stop: AtomicBool,
     progress: Mutex<Progress>,
 }
 
@@ -75,12 +75,12 @@ impl Sites {
             // On a busy machine, the compiler can use up the wait for the first record.
             LazyLock::force(&LINE_PRODUCER);
         }
-        let producer = Application::spawn(format!("producer of {topic} at {side}"), move |shared| {
+        let producer = Application::spawn(format!("producer of {topic} at {side}"), move |shared, goes_on| {
             let mut send = client.connect(&bootstrap, name, partitions);
-            while !shared.must_stop.load(Ordering::Relaxed) {
-                let ids = journal.new_ids(side.name(), RECORDS_PER_SEND);
+            while goes_on() {
+                let ids = new_ids(&journal, side, RECORDS_PER_SEND);
                 send(&ids);
-                journal.acknowledge(&topic, &ids);
+                journal.append(topic.clone(), ids.clone());
                 shared.progress().add(ids);
                 wait::pass(SEND_INTERVAL);
             }
@@ -98,8 +98,8 @@ impl Sites {
         config.set("isolation.level", "read_committed");
         let consumer: BaseConsumer = config.create().expect("create a consumer");
         let topic = self.topic_at(side, topic);
-        let member = Application::spawn(format!("member of {group} at {side}"), move |shared| {
-            consume(&consumer, &topic, shared)
+        let member = Application::spawn(format!("member of {group} at {side}"), move |shared, goes_on| {
+            consume(&consumer, &topic, shared, goes_on)
         });
         member.wait_until("has joined", || member.shared.has_joined.load(Ordering::Relaxed));
         member
@@ -107,9 +107,11 @@ impl Sites {
 }
 
 impl Application {
-    fn spawn(name: String, run: impl FnOnce(&Shared) + Send + 'static) -> Self {
+    fn spawn(name: String, run: impl FnOnce(&Shared, &dyn Fn() -> bool) + Send + 'static) -> Self {
         let shared = Arc::new(Shared::default());
-        Self { name, shared: shared.clone(), thread: Some(thread::spawn(move || run(&shared))) }
+        let mut application = Self { name, shared: shared.clone(), thread: Threads::default() };
+        application.thread.spawn(move |goes_on| run(&shared, goes_on));
+        application
     }
 
     /// The number of records so far.
@@ -132,20 +134,19 @@ impl Application {
     #[track_caller]
     pub fn stop(mut self) -> Progress {
         assert!(self.join().is_ok(), "the {} has failed", self.name);
-        std::mem::take(&mut *self.shared.progress())
+        mem::take(&mut *self.shared.progress())
     }
 
     #[track_caller]
     fn wait_until(&self, what: &str, is_done: impl Fn() -> bool) {
         wait::until_true(&format!("the {} {what}", self.name), TIMEOUT, || {
-            assert!(!self.thread.as_ref().is_some_and(JoinHandle::is_finished), "the {} has failed", self.name);
+            assert!(!self.thread.has_any_ended(), "the {} has failed", self.name);
             is_done()
         });
     }
 
     fn join(&mut self) -> thread::Result<()> {
-        self.shared.must_stop.store(true, Ordering::Relaxed);
-        self.thread.take().map_or(Ok(()), JoinHandle::join)
+        mem::take(&mut self.thread).try_stop().map(drop)
     }
 }
 
@@ -196,12 +197,12 @@ impl Client {
 }
 
 /// Commits by hand, because a consumer that closes can store the offsets of records that it has not returned.
-fn consume(consumer: &BaseConsumer, topic: &str, shared: &Shared) {
+fn consume(consumer: &BaseConsumer, topic: &str, shared: &Shared, goes_on: &dyn Fn() -> bool) {
     consumer.subscribe(&[topic]).expect("subscribe");
-    while !shared.must_stop.load(Ordering::Relaxed) {
+    while goes_on() {
         let started = Instant::now();
         let mut positions = BTreeMap::new();
-        while started.elapsed() < COMMIT_INTERVAL && !shared.must_stop.load(Ordering::Relaxed) {
+        while started.elapsed() < COMMIT_INTERVAL && goes_on() {
             if let Some(Ok(message)) = consumer.poll(POLL_TIMEOUT) {
                 positions.insert(message.partition(), message.offset() + 1);
                 shared.progress().add([String::from_utf8_lossy(message.payload().unwrap_or_default()).into_owned()]);

@@ -3,32 +3,33 @@
 //! ```text
 //! Sites ── operator: the commands, and what the fleet reports
 //!       ├─ application: producers and group members that keep running
-//!       └─ journal: the acknowledged records
+//!       └─ records: their ids and contents
 //! ```
 //!
 //! This file writes and reads the clusters with plain clients, and compares them with the journal. Topics are always named as at west.
 
 mod application;
-mod journal;
 mod operator;
+mod records;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 pub use application::{Application, Client, Progress};
-pub use journal::Difference;
+pub use records::Difference;
 
 use crate::admin::Admin;
-use crate::socket_client::SocketClient;
 use crate::compare::assert_equal;
 use crate::contents::{self, Record};
 use crate::fleet::{Fleet, TIMEOUT};
+use crate::journal::Journal;
 use crate::kafka_cluster::{KafkaCluster, shared};
 use crate::produce::Producer;
 use crate::proxy::Proxy;
+use crate::socket_client::SocketClient;
 use crate::wait;
-use journal::{Journal, id_of, records};
+use records::{id_of, new_ids, records};
 
 /// Prints the state of the fleet if a test fails.
 pub struct Sites {
@@ -36,7 +37,8 @@ pub struct Sites {
     /// What `--rename` puts before the names of topics.
     pub east_prefix: &'static str,
     clusters: [Cluster; 2],
-    journal: Arc<Journal>,
+    /// The ids of the acknowledged records, by topic.
+    journal: Arc<Journal<String, String>>,
 }
 
 struct Cluster {
@@ -122,9 +124,9 @@ impl Sites {
         let name = self.topic_at(side, topic);
         let partitions = self.admin(side).partitions(&name);
         assert!(partitions > 0, "{side} has no topic {name}");
-        let ids = self.journal.new_ids(side.name(), count);
+        let ids = new_ids(&self.journal, side, count);
         producer.send_all(&name, &records(&ids, partitions));
-        self.journal.acknowledge(topic, &ids);
+        self.journal.append(topic.to_owned(), ids.clone());
         ids
     }
 
@@ -138,7 +140,7 @@ impl Sites {
 
     /// The ids of all records that either side has acknowledged so far.
     pub fn acknowledged(&self, topic: &str) -> Vec<String> {
-        self.journal.acknowledged(topic)
+        self.journal.entries_of(&topic.to_owned())
     }
 
     /// The ids in a topic, by partition and offset. Empty if the topic does not exist.

@@ -1,11 +1,13 @@
 //! The producers and the consumer groups. They reach a broker directly, and keep a journal of what they have written.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::mem;
 use std::sync::{Arc, Mutex};
-use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use replisome_tests::socket_client::{Batch, SocketClient, PerPartition, TransactionalProducer};
+use replisome_tests::fleet::Place;
+use replisome_tests::journal::Journal;
+use replisome_tests::socket_client::{Batch, PerPartition, SocketClient, TransactionalProducer};
+use replisome_tests::threads::Threads;
 use replisome_tests::wait;
 
 use super::options::{Kind, Options, group_name, topic_name};
@@ -23,14 +25,13 @@ const PADDING: [u8; 192] = [b'x'; 192];
 
 pub struct Applications {
     shared: Arc<Shared>,
-    threads: Vec<JoinHandle<()>>,
+    threads: Threads<()>,
 }
 
 struct Shared {
     options: Options,
-    is_running: AtomicBool,
-    next_id: AtomicU64,
-    journal: Mutex<PerPartition<Vec<u64>>>,
+    /// The ids of the records.
+    journal: Journal<Place, u64>,
     /// The offset after the last record, on the active cluster.
     ends: Mutex<PerPartition<i64>>,
 }
@@ -45,13 +46,7 @@ struct Writer {
 impl Applications {
     /// Creates the topics with their backlog, and the groups.
     pub fn create(options: Options, bootstrap: &str) -> Self {
-        let shared = Arc::new(Shared {
-            options,
-            is_running: AtomicBool::new(false),
-            next_id: AtomicU64::new(0),
-            journal: Mutex::default(),
-            ends: Mutex::default(),
-        });
+        let shared = Arc::new(Shared { options, journal: Journal::default(), ends: Mutex::default() });
         let client = SocketClient::connect(bootstrap);
         for (kind, policy) in [(Kind::Plain, "delete"), (Kind::Transactional, "delete"), (Kind::Compacted, "compact")] {
             let topics = (0..options.topics).filter(|topic| Kind::of(*topic) == kind).map(topic_name);
@@ -64,7 +59,7 @@ impl Applications {
         for group in 0..options.groups {
             shared.advance(&client, group);
         }
-        Self { shared, threads: Vec::new() }
+        Self { shared, threads: Threads::default() }
     }
 
     pub fn start(&mut self, bootstrap: &str) {
@@ -74,11 +69,10 @@ impl Applications {
     /// Each run of this length writes equally many records to the same partitions.
     pub fn run_for(&mut self, bootstrap: &str, length: Duration) {
         self.spawn(bootstrap, length);
-        self.join();
+        mem::take(&mut self.threads).join();
     }
 
     fn spawn(&mut self, bootstrap: &str, length: Duration) {
-        self.shared.is_running.store(true, Ordering::Relaxed);
         let mut writer = Writer::start(&self.shared, bootstrap);
         self.repeat(TICK, length, move |_| writer.write_skewed(RECORDS_PER_TICK));
         let client = SocketClient::connect(bootstrap);
@@ -88,14 +82,7 @@ impl Applications {
     }
 
     pub fn stop(&mut self) {
-        self.shared.is_running.store(false, Ordering::Relaxed);
-        self.join();
-    }
-
-    fn join(&mut self) {
-        for thread in self.threads.drain(..) {
-            thread.join().expect("the applications have not failed");
-        }
+        mem::take(&mut self.threads).stop();
     }
 
     /// Lets all groups read to the end.
@@ -113,19 +100,18 @@ impl Applications {
 
     /// The ids of all written records, in ascending order.
     pub fn journal(&self) -> PerPartition<Vec<u64>> {
-        self.shared.journal.lock().expect("no writer has failed").clone()
+        self.shared.journal.entries()
     }
 
     pub fn written(&self) -> u64 {
-        self.shared.next_id.load(Ordering::Relaxed)
+        self.shared.journal.next_number()
     }
 
     fn repeat(&mut self, interval: Duration, length: Duration, mut work: impl FnMut(u32) + Send + 'static) {
-        let shared = self.shared.clone();
-        self.threads.push(thread::spawn(move || {
+        self.threads.spawn(move |goes_on| {
             let started = Instant::now();
             let mut turn = 0_u32;
-            while shared.is_running.load(Ordering::Relaxed) && interval * turn < length {
+            while goes_on() && interval * turn < length {
                 let until_due = (interval * turn).saturating_sub(started.elapsed());
                 wait::pass(until_due.min(TICK));
                 if until_due <= TICK {
@@ -133,7 +119,7 @@ impl Applications {
                     turn += 1;
                 }
             }
-        }));
+        });
     }
 }
 
@@ -185,17 +171,16 @@ impl Writer {
         let per_topic = self.shared.options.partitions as u32;
         let mut plain = PerPartition::<Batch>::new();
         let mut transactional = PerPartition::<Batch>::new();
-        let mut journal = self.shared.journal.lock().expect("no writer has failed");
+        let journal = &self.shared.journal;
         for number in numbers {
             let topic = number / per_topic;
             let partition = (topic_name(topic), (number % per_topic) as i32);
-            let id = self.shared.next_id.fetch_add(1, Ordering::Relaxed);
-            journal.entry(partition.clone()).or_default().push(id);
+            let id = journal.new_numbers(1).start;
+            journal.append(partition.clone(), [id]);
             let batches = if Kind::of(topic) == Kind::Transactional { &mut transactional } else { &mut plain };
             let value = [&id.to_be_bytes()[..], &PADDING[..]].concat();
             batches.entry(partition).or_default().push(((id % KEYS).to_be_bytes().to_vec(), value));
         }
-        drop(journal);
         let mut ends = self.client.produce(plain);
         ends.extend(self.client.produce_transaction(&mut self.producer, transactional));
         self.shared.ends.lock().expect("no group has failed").extend(ends);

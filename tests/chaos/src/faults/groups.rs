@@ -10,8 +10,8 @@ use rdkafka::{Offset, TopicPartitionList};
 use replisome_tests::admin;
 use replisome_tests::fleet::Place;
 use replisome_tests::random::Random;
+use replisome_tests::threads::Threads;
 
-use super::load::Threads;
 use super::world::until;
 
 const COMMIT_EVERY: Duration = Duration::from_secs(1);

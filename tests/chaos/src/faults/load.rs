@@ -1,15 +1,13 @@
 //! The producers of an application: all codecs, values from nothing to almost a megabyte, nulls, headers, old timestamps, and
 //! transactions that commit or abort. Each record is unique. The producers continue through all faults of the brokers.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::load::millis_ago;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
+use replisome_tests::threads::Threads;
 use replisome_tests::wait;
 
 pub const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
@@ -36,12 +34,6 @@ pub struct Topics {
     pub quiet: String,
     /// Gets the same records as `compacted`, and keeps all of them. The route does not copy it.
     pub history: String,
-}
-
-/// Threads that run until they are stopped or dropped.
-pub struct Threads<T> {
-    is_over: Arc<AtomicBool>,
-    running: Vec<JoinHandle<T>>,
 }
 
 impl Topics {
@@ -152,29 +144,4 @@ pub fn batch(random: &mut Random, partition: i32, age: Duration) -> Vec<NewRecor
         NewRecord { timestamp, ..record }
     };
     (0..=random.below(20)).map(|_| record(random)).collect()
-}
-
-impl<T: Send + 'static> Threads<T> {
-    /// Runs a function. Its argument tells whether to go on.
-    pub fn spawn(&mut self, work: impl FnOnce(&dyn Fn() -> bool) -> T + Send + 'static) {
-        let is_over = self.is_over.clone();
-        self.running.push(thread::spawn(move || work(&|| !is_over.load(Ordering::Relaxed))));
-    }
-
-    pub fn stop(mut self) -> Vec<T> {
-        self.is_over.store(true, Ordering::Relaxed);
-        self.running.drain(..).map(|thread| thread.join().expect("the application has failed")).collect()
-    }
-}
-
-impl<T> Default for Threads<T> {
-    fn default() -> Self {
-        Self { is_over: Arc::default(), running: Vec::new() }
-    }
-}
-
-impl<T> Drop for Threads<T> {
-    fn drop(&mut self) {
-        self.is_over.store(true, Ordering::Relaxed);
-    }
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use replisome_tests::arrivals::Arrivals;
 use replisome_tests::fleet::Place;
 use replisome_tests::random::Random;
+use replisome_tests::threads::Threads;
 use replisome_tests::{process, wait};
 
 use super::Run;
 use super::fleet::Fleet;
 use super::groups::{self, Group};
-use super::load::{self, PARTITIONS, Threads, Topics};
+use super::load::{self, PARTITIONS, Topics};
 use super::report::Timeline;
 use super::rules::Expected;
 use super::site::{Side, Site, USER};

@@ -3,22 +3,25 @@
 
 use std::collections::BTreeMap;
 use std::mem;
+use std::sync::Arc;
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::fleet::Place;
 use replisome_tests::groups::each;
+use replisome_tests::journal::Journal;
 use replisome_tests::load::fill;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
+use replisome_tests::threads::Threads;
 use replisome_tests::wait;
 
 use super::ROUTES;
 use super::account::{Outcome, Written};
 use super::sites::Sites;
 use crate::faults::groups::{self, Group};
-use crate::faults::load::{self, CODECS, COMPACTED, PAUSE, Threads};
+use crate::faults::load::{self, CODECS, COMPACTED, PAUSE};
 use crate::faults::site::Side;
 use crate::faults::world::until;
 
@@ -30,19 +33,18 @@ const STEP_OFFSETS: i64 = 100;
 
 pub struct Application<'a> {
     sites: &'a Sites<'a>,
-    producers: Threads<Journal>,
-    transactional_producers: Threads<Journal>,
+    producers: Threads<()>,
+    transactional_producers: Threads<()>,
     groups: Vec<Threads<Group>>,
+    journal: Arc<Journal<Place, Written>>,
     /// Complete when the producers and groups are stopped.
     pub stay: Stay,
 }
 
-/// The records that were sent to each partition, in order.
-type Journal = BTreeMap<Place, Vec<Written>>;
-
 pub struct Stay {
     pub side: Side,
-    pub journal: Journal,
+    /// The records that were sent to each partition, in order.
+    pub journal: BTreeMap<Place, Vec<Written>>,
     pub groups: Vec<Group>,
     /// After a switch: the offsets with which each group has continued in the other cluster.
     pub continued_at: Vec<BTreeMap<Place, i64>>,
@@ -84,19 +86,21 @@ pub fn create_topics(bootstrap: &str) {
 impl<'a> Application<'a> {
     pub fn start(sites: &'a Sites<'a>, side: Side, random: &mut Random) -> Self {
         sites.timeline.note("application", format_args!("starts at {}", side.cluster_name()));
+        let journal = Arc::new(Journal::default());
         let mut producers = Threads::default();
         let mut transactional_producers = Threads::default();
         for (topic, codec) in topics().into_iter().zip(CODECS.into_iter().cycle()) {
             let bootstrap = sites.bootstrap(side).to_owned();
+            let journal = journal.clone();
             let mut random = Random::new(random.next_u64());
             let threads = if is_transactional(&topic) { &mut transactional_producers } else { &mut producers };
-            threads.spawn(move |goes_on| produce(&bootstrap, &topic, codec, &mut random, goes_on));
+            threads.spawn(move |goes_on| produce(&bootstrap, &topic, codec, &mut random, &journal, goes_on));
         }
         let clusters = [side, side.other()].map(|side| sites.bootstrap(side));
         let groups =
             ROUTES.map(|route| groups::start(clusters, route, topics_of(route).each_ref().map(String::as_str), random));
-        let stay = Stay { side, journal: Journal::new(), groups: Vec::new(), continued_at: Vec::new() };
-        Self { sites, producers, transactional_producers, groups: groups.into(), stay }
+        let stay = Stay { side, journal: BTreeMap::new(), groups: Vec::new(), continued_at: Vec::new() };
+        Self { sites, producers, transactional_producers, groups: groups.into(), journal, stay }
     }
 
     pub fn wait_for_records(&self) {
@@ -173,14 +177,15 @@ impl<'a> Application<'a> {
     /// Without a broker, this waits for the timeouts of their last requests.
     pub fn stop_producers(&mut self) {
         for threads in [&mut self.transactional_producers, &mut self.producers] {
-            self.stay.journal.extend(mem::take(threads).stop().into_iter().flatten());
+            mem::take(threads).stop();
         }
+        self.stay.journal = self.journal.entries();
     }
 
     /// Returns when their last transactions have markers. A broker that is killed before it has written one can skip it
     /// after its restart. That transaction would hang, with records that are acknowledged but never readable.
     pub fn stop_transactional_producers(&mut self) {
-        self.stay.journal.extend(mem::take(&mut self.transactional_producers).stop().into_iter().flatten());
+        mem::take(&mut self.transactional_producers).stop();
         for topic in topics().iter().filter(|topic| is_transactional(topic)) {
             // The coordinator initialises a producer only when the previous transaction of its id is complete.
             Producer::transactional(self.sites.bootstrap(self.stay.side), topic);
@@ -195,13 +200,19 @@ impl<'a> Application<'a> {
     }
 }
 
-fn produce(bootstrap: &str, topic: &str, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) -> Journal {
+fn produce(
+    bootstrap: &str,
+    topic: &str,
+    codec: &str,
+    random: &mut Random,
+    journal: &Journal<Place, Written>,
+    goes_on: &dyn Fn() -> bool,
+) {
     let producer = if is_transactional(topic) {
         Producer::try_transactional(bootstrap, topic, codec).expect("initialise transactions")
     } else {
         Producer::with(bootstrap, &[("compression.codec", codec)])
     };
-    let mut journal = Journal::new();
     while goes_on() {
         let mut records =
             Vec::from_iter((0..PARTITIONS).flat_map(|partition| load::batch(random, partition, Duration::ZERO)));
@@ -221,12 +232,11 @@ fn produce(bootstrap: &str, topic: &str, codec: &str, random: &mut Random, goes_
         for record in &records {
             let written =
                 Written { hash: contents::hash_of(record), key: contents::key_hash(record.key.as_deref()), outcome };
-            journal.entry((topic.to_owned(), record.partition)).or_default().push(written);
+            journal.append((topic.to_owned(), record.partition), [written]);
         }
         if outcome == Outcome::Unknown {
             break;
         }
         wait::pass(PAUSE);
     }
-    journal
 }

@@ -1,36 +1,15 @@
-//! The records of applications, and which of them are acknowledged. The id of a record, such as `west-17`, names the cluster
-//! that it was written to. Its key, value and headers follow from the id.
+//! The records of applications. The id of a record, such as `west-17`, names the cluster that it was written to. Its key, value
+//! and headers follow from the id.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeSet;
 
+use super::Side;
 use crate::contents::Record;
+use crate::journal::Journal;
 use crate::produce::NewRecord;
 
-#[derive(Default)]
-pub(super) struct Journal {
-    next_number: AtomicU64,
-    /// By topic.
-    acknowledged: Mutex<BTreeMap<String, Vec<String>>>,
-}
-
-impl Journal {
-    pub fn new_ids(&self, origin: &str, count: usize) -> Vec<String> {
-        (0..count).map(|_| format!("{origin}-{}", self.next_number.fetch_add(1, Ordering::Relaxed))).collect()
-    }
-
-    pub fn acknowledge(&self, topic: &str, ids: &[String]) {
-        self.lock().entry(topic.to_owned()).or_default().extend_from_slice(ids);
-    }
-
-    pub fn acknowledged(&self, topic: &str) -> Vec<String> {
-        self.lock().get(topic).cloned().unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<String>>> {
-        self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+pub(super) fn new_ids(journal: &Journal<String, String>, origin: Side, count: usize) -> Vec<String> {
+    journal.new_numbers(count).map(|number| format!("{origin}-{number}")).collect()
 }
 
 /// Records for the partitions in turn.
