@@ -135,7 +135,10 @@ impl RustFile {
     }
 
     fn is_test(&self) -> bool {
-        self.path.starts_with("tests/") || self.path.contains("/tests/") || self.path.ends_with("_test.rs") || self.path.ends_with("/fixtures.rs")
+        self.path.starts_with("tests/")
+            || self.path.contains("/tests/")
+            || self.path.ends_with("_test.rs")
+            || self.path.ends_with("/fixtures.rs")
     }
 
     /// The lines outside `#[cfg(test)] mod … { … }`, with their numbers.
@@ -312,8 +315,11 @@ fn folders_do_not_import_each_other_in_a_cycle() {
         }
         reached.contains(start)
     };
-    let folders: BTreeSet<&String> =
-        imports.iter().map(|(from, _)| from).filter(|from| from.starts_with(TOPICS) || root().join(from).is_dir()).collect();
+    let folders: BTreeSet<&String> = imports
+        .iter()
+        .map(|(from, _)| from)
+        .filter(|from| from.starts_with(TOPICS) || root().join(from).is_dir())
+        .collect();
     assert!(folders.len() > 20, "{folders:?}");
     let cyclic: Vec<&String> = folders.into_iter().filter(|folder| is_in_cycle(folder)).collect();
     assert!(cyclic.is_empty(), "these folders import themselves through their siblings: {cyclic:?}");

@@ -14,7 +14,7 @@
 //!
 //! - At the other cluster, a group continues with the first record that it has not read: see `crate::translation`.
 //! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
-//!   read, and the group gets the lowest of these offsets: see `limits` and `shared`.
+//!   read, and the group gets the lowest of these offsets: see `offset_limits` and `shared`.
 //! - The group's status counts the unread records that the target lacks and will never get.
 //! - Offsets go from a group's *home* to the other cluster, its *standby*. The home is the source unless the group has
 //!   moved: see `orders` and `moves`. Commits of others at the standby are never set back unasked: see `commits`.
@@ -25,15 +25,15 @@ mod commits;
 mod conditions;
 mod group_types;
 pub mod homes;
-mod limits;
 mod memory;
 mod moves;
+mod offset_limits;
 mod orders;
 mod positions;
 mod queries;
 mod read;
 mod recreated;
-mod route_limits;
+mod route_offset_limits;
 mod shared;
 mod status;
 mod sync;

@@ -15,8 +15,8 @@ use kafka_core::client::offsets::GroupOffset;
 use model::topology::ClusterTopic;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::limits::{self, Limit};
 use super::memory::Offsets;
+use super::offset_limits::{self, Limit};
 use super::status::{GroupStatus, Position, RereadReason};
 use super::view::{OtherWriter, View};
 
@@ -179,7 +179,7 @@ impl SharedPartition {
 
 /// Replaces the translated offset of a position with the offset that the limits of all routes allow.
 fn apply_limits(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position: &mut Position) {
-    let combined = limits::combine(limits, current.map(|current| current.next_offset.0));
+    let combined = offset_limits::combine(limits, current.map(|current| current.next_offset.0));
     if position.next_at_target.is_none() {
         return;
     }
@@ -212,7 +212,7 @@ mod tests {
         let north = writer("north").route;
         partition.publish(&north, unread_at(Some(190)), std::slice::from_ref(west));
         let limits = partition.limits_of("bill", current, &north, std::slice::from_ref(west)).ok()?;
-        Some(limits::combine(&limits, current)?.offset)
+        Some(offset_limits::combine(&limits, current)?.offset)
     }
 
     #[test]

@@ -28,7 +28,7 @@ use super::orders::{RouteOrders, Verdicts};
 use super::positions::Requests;
 use super::read::{Group, GroupReader, Lists};
 use super::recreated::RecreatedTopics;
-use super::route_limits::SharedLogs;
+use super::route_offset_limits::SharedLogs;
 use super::shared::{Limits, OpenTopics, SharedTopics};
 use super::status::{GroupStatus, Position, SyncResult};
 use super::view::View;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::survey::{Deadline, Subject, Survey, Surveyor, TopicSurvey};
 use crate::routes::topics::selection::Selected;
-use crate::routes::topics::settings::configs::select;
+use crate::routes::topics::settings::new_topic::select;
 use crate::routes::topics::settings::read::settings;
 use crate::routes::topics::settings::retention::Retention;
 use crate::routes::topics::view::RouteView;

@@ -12,10 +12,10 @@ use model::condition::{Code, Condition};
 
 use crate::routes::topics::observe::added_start;
 use crate::routes::topics::settings::comparison::{Comparison, Contents};
-use crate::routes::topics::settings::configs::{Defaults, Selection, listed};
 use crate::routes::topics::settings::gap_report::{Reporter, both_values, cleared};
 use crate::routes::topics::settings::intent::{History, Intent, Widening};
 use crate::routes::topics::settings::late_start::{self, Starts};
+use crate::routes::topics::settings::new_topic::{Defaults, Selection, listed};
 use crate::routes::topics::settings::read::{contents, settings};
 use crate::routes::topics::settings::replicas::{Replicas, too_few_brokers};
 use crate::routes::topics::settings::shared_target::{Peer, is_from_source};

@@ -20,8 +20,8 @@ use super::gap_check::{GapCheck, LateStarts, Responses};
 use crate::base::errors::RequestError;
 use crate::base::lookup;
 use crate::clusters::probes::TIMEOUT;
-use crate::routes::topics::settings::configs::{listed, not_copied, relaxed};
 use crate::routes::topics::settings::gap_report::{WIDER_TARGET, partition_counts};
+use crate::routes::topics::settings::new_topic::{listed, not_copied, relaxed};
 use crate::{Checker, LeaderHandle};
 
 type Configs = Vec<Result<TopicConfigs, Error>>;

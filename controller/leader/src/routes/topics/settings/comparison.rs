@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use kafka_core::client::admin::TopicConfigs;
 use model::condition::Code;
 
-use super::configs::comparable;
 use super::intent::Intent;
+use super::new_topic::comparable;
 use crate::routes::topics::config_keys::{
     CLEANUP_POLICY, CREATE_TIME, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, TIMESTAMP_BEFORE,
     TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, UNCLEAN_ELECTION, is_set, limit,
@@ -189,7 +189,7 @@ impl<'a> Comparison<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::configs::listed;
+    use super::super::new_topic::listed;
     use super::*;
     use crate::routes::topics::config_keys::inheriting;
 

@@ -14,8 +14,8 @@ use kafka_core::properties::bootstrap;
 use model::condition::{Code, Condition};
 
 use super::comparison::{Comparison, Contents, Gap};
-use super::configs::listed;
 use super::intent::Widening;
+use super::new_topic::listed;
 use super::replicas::Replicas;
 use super::tiering::{self, REMOTE_STORAGE};
 use crate::routes::topics::config_keys::{

@@ -5,16 +5,16 @@
 //!                                                └──> gap_report ──> conditions, also for check at a switch
 //! ```
 //!
-//! `configs`, `replicas` and `tiering` choose the settings of a new topic.
+//! `new_topic`, `replicas` and `tiering` choose the settings of a new topic.
 
 mod alter;
 pub mod check;
 pub mod comparison;
-pub(crate) mod configs;
 pub(crate) mod gap_check;
 pub(crate) mod gap_report;
 pub mod intent;
 pub(crate) mod late_start;
+pub(crate) mod new_topic;
 pub(crate) mod read;
 pub(crate) mod replicas;
 pub(crate) mod retention;

@@ -117,7 +117,7 @@ pub fn is_safe(target: &TopicConfigs, key: &str, value: &str, source: &TopicConf
 
 #[cfg(test)]
 mod tests {
-    use super::super::configs::listed;
+    use super::super::new_topic::listed;
     use super::*;
 
     fn configs(own: &str) -> TopicConfigs {

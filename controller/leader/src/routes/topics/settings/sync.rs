@@ -28,9 +28,9 @@ use tokio::time::Instant;
 
 use super::alter::{self, Alteration};
 use super::comparison::{Comparison, Contents, Gap};
-use super::configs::{comparable, listed, not_copied};
 use super::gap_report::Reporter;
 use super::intent::{Intent, Widening};
+use super::new_topic::{comparable, listed, not_copied};
 use super::read::{UNREAD_TOPICS_MAX, contents, settings};
 use super::replicas::Replicas;
 use super::retention::Retention;

@@ -70,7 +70,7 @@ fn limit_of(topic: &TopicConfigs, key: &str) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::configs::listed;
+    use super::super::new_topic::listed;
     use super::*;
     use crate::routes::topics::config_keys::inheriting;
 

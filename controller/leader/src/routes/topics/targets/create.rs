@@ -17,7 +17,7 @@ use super::validation::correct_defaults;
 use crate::clusters::Cluster;
 use crate::routes::topics::outcome::{Findings, Inspection};
 use crate::routes::topics::requests::{TOPICS_MAX, each, is_transient};
-use crate::routes::topics::settings::configs::{Defaults, Selection, Setting};
+use crate::routes::topics::settings::new_topic::{Defaults, Selection, Setting};
 use crate::routes::topics::settings::read::{UNREAD_TOPICS_MAX, settings};
 use crate::routes::topics::settings::replicas::too_few_brokers;
 use crate::routes::topics::settings::tiering::{self, REMOTE_STORAGE};

@@ -20,7 +20,7 @@ use common::reason::{Reason, Side};
 use kafka_core::client::admin::TopicDescription;
 use model::table::{RollingRole, TopicFacts};
 
-use crate::routes::topics::settings::configs::Selection;
+use crate::routes::topics::settings::new_topic::Selection;
 
 /// All facts about one topic.
 #[derive(Clone, Copy, Debug)]

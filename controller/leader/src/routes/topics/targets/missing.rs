@@ -8,7 +8,7 @@ use common::route_options::ReplicationFactor;
 use kafka_core::client::admin::{NewTopic, ReplicaDefaults, TopicConfigs, TopicDescription};
 
 use crate::routes::topics::config_keys::{MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS};
-use crate::routes::topics::settings::configs::{Defaults, Selection, select};
+use crate::routes::topics::settings::new_topic::{Defaults, Selection, select};
 use crate::routes::topics::settings::replicas::{Replicas, refuses_writes};
 use crate::routes::topics::settings::tiering::{self, REMOTE_STORAGE};
 use crate::routes::topics::view::RouteView;

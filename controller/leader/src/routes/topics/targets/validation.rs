@@ -11,7 +11,7 @@ use kafka_core::error::{Error, ErrorKind};
 use super::missing::Missing;
 use crate::routes::topics::config_keys::{MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, UNCLEAN_ELECTION};
 use crate::routes::topics::requests::each;
-use crate::routes::topics::settings::configs::{Defaults, Selection};
+use crate::routes::topics::settings::new_topic::{Defaults, Selection};
 use crate::routes::topics::settings::replicas::Replicas;
 use crate::routes::topics::settings::tiering;
 

@@ -14,7 +14,7 @@ use logs::translation::offset::{SourceOffset, TargetOffset};
 use logs::translation::pair::{Pair, SharedPartitions};
 use logs::translation::translate::{TranslationRequest, Translator};
 
-use super::limits::Limit;
+use super::offset_limits::Limit;
 use super::shared::Limits;
 use super::status::GroupStatus;
 use super::view::View;
