@@ -55,9 +55,7 @@ pub fn change(format: Format, reply: &ChangeReply, what: &str, exists: &str) -> 
         output::note(exists);
     }
     match format {
-        Format::Json => {
-            json(&Changed { revision: reply.revision, existed: reply.existed, coverage: reply.coverage.clone() })
-        }
+        Format::Json => json(&Changed::of(reply)),
         Format::Table if reply.existed => Ok(()),
         Format::Table => {
             message(&format!("{what} (revision {})", reply.revision), "")?;
@@ -85,6 +83,26 @@ struct Changed {
     existed: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
     coverage: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<ChangeNote>,
+}
+
+#[derive(Serialize)]
+struct ChangeNote {
+    /// `None` if it reports no condition.
+    code: Option<String>,
+    text: String,
+}
+
+impl Changed {
+    fn of(reply: &ChangeReply) -> Self {
+        let note = |text: &String| {
+            let coded = reply.coded_notes.iter().find(|coded| coded.text == *text);
+            ChangeNote { code: coded.map(|coded| coded.code.clone()), text: text.clone() }
+        };
+        let notes = reply.notes.iter().map(note).collect();
+        Self { revision: reply.revision, existed: reply.existed, coverage: reply.coverage.clone(), notes }
+    }
 }
 
 /// Prints a value as JSON.

@@ -14,6 +14,7 @@ mod codes;
 #[cfg(test)]
 mod condition_test;
 mod merge;
+mod note;
 mod onsets;
 mod rule;
 mod views;
@@ -27,6 +28,7 @@ use kafka_core::error::Error;
 
 pub use codes::Code;
 pub use merge::{merge_topics, refresh, remember};
+pub use note::Note;
 pub use onsets::Onsets;
 pub use rule::{Area, Effect, Needs, Rule};
 pub use views::{add_outlook, followed_by_names, notes, problems};

@@ -102,10 +102,10 @@ const MEANINGS: &[Meaning] = &[
     says("note", "grants Read", |choices, _| choices.has(ExactlyOnce) && choices.has_any(OLD_METADATA)),
     unknown("subjects-not-found", |choices, _| choices.has(Schemaless)),
     // Patterns, when a route is added or corrected. The groups start later. At a switch, all patterns have matches.
-    says("note", "matches no group", |choices, _| !choices.has(NoGroups)),
-    says("note", "audti", |choices, _| choices.makes(MisspeltTopic)),
-    says("note", "matches no topic", starts_without_topics),
-    says("note", "selects no topic", starts_without_topics),
+    says("groups-unmatched", "matches no group", |choices, _| !choices.has(NoGroups)),
+    says("topics-unmatched", "audti", |choices, _| choices.makes(MisspeltTopic)),
+    says("topics-unmatched", "matches no topic", starts_without_topics),
+    says("no-topics", "selects no topic", starts_without_topics),
     says("note", "replaces the whole list", |choices, _| choices.typo().is_some()),
     says("note", "restart at their committed offsets", |choices, _| choices.typo().is_some()),
     // Existing copies.
@@ -216,7 +216,7 @@ const MEANINGS: &[Meaning] = &[
     unknown(ANY_CODE, is_failover),
     says("note", "not compared with the source yet", always),
     says("note", "the schemas are not fully checked yet", |choices, _| !choices.has(NoSchemas)),
-    says("note", "the route searches for them before it writes", always),
+    says("copies-not-searched", "the route searches for them before it writes", always),
     says(ANY_CODE, "no response within", always),
     says(ANY_CODE, "timeout while checking", always),
     says(ANY_CODE, "could not be read: the check timed out", always),

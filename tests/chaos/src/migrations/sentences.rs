@@ -1,4 +1,4 @@
-//! The codes of conditions that come as bare text. Pure.
+//! The codes of conditions that release 0.3.0 reports as bare text. Pure.
 
 type Phrases = &'static [(&'static str, &'static str)];
 
@@ -47,8 +47,8 @@ const RELEASE_0_3: Phrases = &[
     (" waits (", "copying-waits"),
 ];
 
-/// For a note of a command.
-pub fn code_of_note(text: &str) -> &'static str {
+/// For a note of a command whose JSON has no notes.
+pub fn code_of_earlier_note(text: &str) -> &'static str {
     find(NOTES, text).unwrap_or("note")
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use common::by_side::BySide;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::RouteName;
-use model::condition::{Code, Condition, ConditionState};
+use model::condition::{Code, Condition, ConditionState, Note};
 use model::coverage::{Coverage, Neighbours, Selection, findings, lists, no_topics};
 use model::pattern_syntax::literal;
 use model::table::{State, SwitchPlan};
@@ -34,8 +34,8 @@ pub struct Checked {
 }
 
 impl Checked {
-    pub fn notes(&self) -> Vec<String> {
-        self.conditions.iter().filter(|one| one.state != ConditionState::Ok).map(Condition::note).collect()
+    pub fn notes(&self) -> Vec<Note> {
+        self.conditions.iter().filter(|one| one.state != ConditionState::Ok).map(Note::from).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use kafka_core::error::Error;
 use kafka_core::properties::registry;
 use kafka_registry::topics_with_key_subjects;
 use logs::compare::filtered::{FilterCounts, Sample};
-use model::condition::{Code, Condition, merge_topics};
+use model::condition::{Code, Condition, Note, merge_topics};
 use model::table::Command;
 use tokio::time::timeout;
 
@@ -35,7 +35,7 @@ pub struct Trial {
 }
 
 /// The notes of a change that applies a filter to further records.
-pub async fn notes(checker: &Checker, route: &RouteName, command: &Command) -> Vec<String> {
+pub async fn notes(checker: &Checker, route: &RouteName, command: &Command) -> Vec<Note> {
     let filter = match command {
         Command::AddRoute { settings, .. } => settings.options.record_filter(),
         Command::UpdateRoute { from, to, .. }
@@ -62,11 +62,11 @@ pub async fn notes(checker: &Checker, route: &RouteName, command: &Command) -> V
     };
     let Ok(Ok(trial)) = timeout(DURATION_MAX, trial).await else {
         let plan = command!("replisome route plan {}", route);
-        let mut notes = vec![format!("the filter is not compared with the source yet; to do that: {plan}")];
-        notes.extend(alternatives(&filter.keep_header).as_ref().map(Condition::note));
+        let mut notes = vec![Note::from(format!("the filter is not compared with the source yet; to do that: {plan}"))];
+        notes.extend(alternatives(&filter.keep_header).as_ref().map(Note::from));
         return notes;
     };
-    merge_topics(trial.conditions).iter().map(Condition::note).collect()
+    merge_topics(trial.conditions).iter().map(Note::from).collect()
 }
 
 /// Empty without a filter.

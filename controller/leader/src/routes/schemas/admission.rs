@@ -19,7 +19,7 @@ use kafka_registry::{
     FindingKind, KeyedTopic, Pass, Registries, Report, Scope, check_import, foresee_import, registration_obstacle,
     try_import,
 };
-use model::condition::{Code, Condition, ConditionState};
+use model::condition::{Code, Condition, ConditionState, Note};
 use model::table::{Command, State};
 use tokio::time::Instant;
 
@@ -40,7 +40,7 @@ const DURATION_MAX: Duration = Duration::from_millis(6_500);
 const PASS_MARGIN: Duration = Duration::from_millis(1_500);
 
 /// Refuses a new or changed route whose schemas cannot be handled as it says. Returns notes.
-pub async fn admit(checker: &Checker, command: &Command, received_at: Instant) -> Result<Vec<String>, RequestError> {
+pub async fn admit(checker: &Checker, command: &Command, received_at: Instant) -> Result<Vec<Note>, RequestError> {
     let (route, settings) = match command {
         Command::AddRoute { route, settings } => (route.clone(), settings),
         Command::UpdateRoute { route, from, to, .. } if changes_subjects(from, to) => (route.clone(), to),
@@ -83,12 +83,16 @@ pub async fn admit(checker: &Checker, command: &Command, received_at: Instant) -
                 return refused(condition.note());
             }
             Code::SchemasPending => {}
-            _ => notes.push(condition.note()),
+            _ => notes.push(Note::from(&condition)),
         }
     }
-    notes.extend(note_on_record_names(&route, settings, &compared.ambiguous_topics));
+    notes.extend(note_on_record_names(&route, settings, &compared.ambiguous_topics).map(Note::from));
     let doubt = compared.doubt(&all_topics).map(str::to_owned).or(topics.err().map(|error| error.to_string()));
-    notes.extend(doubt.map(|why| format!("the schemas are not fully checked yet ({why}); see `replisome status`")));
+    notes.extend(
+        doubt
+            .map(|why| format!("the schemas are not fully checked yet ({why}); see `replisome status`"))
+            .map(Note::from),
+    );
     Ok(notes)
 }
 

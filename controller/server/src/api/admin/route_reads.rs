@@ -32,7 +32,7 @@ pub async fn coverage(server: &Server, request: v1::GetCoverageRequest) -> Resul
     let mut checked = coverage::of_route(&checker, &route, request.without_groups).await?;
     checked.coverage.hides_uncovered =
         server.caller.as_ref().is_some_and(|caller| caller.member.role != Role::Operator);
-    let mut reply = checked.coverage.reply(checked.notes());
+    let mut reply = checked.coverage.reply(checked.notes().into_iter().map(|note| note.text).collect());
     if request.without_groups {
         reply.groups = None;
     }

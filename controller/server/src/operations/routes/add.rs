@@ -55,7 +55,7 @@ pub async fn add(server: &Server, request: v1::AddRouteRequest) -> Result<v1::Ch
         admit(&checker, &route, &command, reads_clusters, received_at),
         covered(&checker, &route, reads_clusters.then_some(&settings))
     )?;
-    notes.extend([findings, admitted].concat());
+    let mut found = [findings, admitted].concat();
     let (source, exists) = {
         let leading = server.leading().await?;
         let state = leading.handle.state();
@@ -76,10 +76,13 @@ pub async fn add(server: &Server, request: v1::AddRouteRequest) -> Result<v1::Ch
         deprecated::record_warning(server, context, "way_back_of in AddRoute", switched).await;
     }
     if has_responses && settings.way_back_of.is_none() {
-        reply.notes.extend(existing_copies::notes(&checker, &route, received_at).await);
+        found.extend(existing_copies::notes(&checker, &route, received_at).await);
     }
     if may_get_markers {
-        reply.notes.extend(markers::notes(&checker, &route, received_at).await);
+        found.extend(markers::notes(&checker, &route, received_at).await);
+    }
+    for note in found {
+        note.add_to(&mut reply);
     }
     Ok(v1::ChangeReply { coverage, ..reply })
 }

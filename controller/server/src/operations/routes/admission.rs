@@ -7,7 +7,7 @@ use common::ids::RouteName;
 use leader::Checker;
 use leader::routes::topics::acls::{Access, compare};
 use leader::routes::topics::preview::{Planned, preview};
-use model::condition::{Code, Condition, ConditionState, merge_topics};
+use model::condition::{Code, Condition, ConditionState, Note, merge_topics};
 use model::table::Command;
 use tokio::time::timeout;
 
@@ -16,7 +16,7 @@ const DURATION_MAX: Duration = Duration::from_secs(5);
 /// For a cluster that has stopped responding.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Vec<String> {
+pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Vec<Note> {
     let name = route.clone();
     let Ok(preview) = checker.look(move |handle| preview(&handle.state(), &name, command)).await else {
         // The route is switched, or the table will reject the command.
@@ -32,10 +32,10 @@ pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Ve
     );
     let (Ok(Ok(Planned { mut conditions, topics, .. })), Ok(access)) = (planned, access) else {
         let plan = command!("replisome route plan {}", route);
-        return vec![format!("the target is not compared with the source yet; to do that: {plan}")];
+        return vec![Note::from(format!("the target is not compared with the source yet; to do that: {plan}"))];
     };
     conditions.extend(compare(&settings, &topics, &access));
     let is_mended_by_route = |condition: &Condition| settings.options.acls && condition.code == Code::AclsMissing;
     conditions.retain(|condition| condition.state == ConditionState::Failed && !is_mended_by_route(condition));
-    merge_topics(conditions).iter().map(Condition::note).collect()
+    merge_topics(conditions).iter().map(Note::from).collect()
 }

@@ -7,6 +7,7 @@ use common::ids::{PoolName, RouteName, TopicName};
 use leader::Checker;
 use leader::base::errors::RequestError;
 use leader::routes::{coverage, filters, schemas};
+use model::condition::Note;
 use model::table::Command;
 use tokio::time::Instant;
 
@@ -20,7 +21,7 @@ pub(super) async fn covered(
     checker: &Checker,
     route: &RouteName,
     settings: Option<&RouteSettings>,
-) -> Result<(String, Vec<String>), RequestError> {
+) -> Result<(String, Vec<Note>), RequestError> {
     let Some(settings) = settings else { return Ok(Default::default()) };
     let checked = coverage::of_change(checker, route, settings).await?;
     Ok((checked.coverage.summary(), checked.notes()))
@@ -34,7 +35,7 @@ pub(super) async fn admit(
     command: &Command,
     with_topics: bool,
     received_at: Instant,
-) -> Result<Vec<String>, RequestError> {
+) -> Result<Vec<Note>, RequestError> {
     let of_topics =
         async { if with_topics { admission::notes(checker, route, command.clone()).await } else { Vec::new() } };
     let (of_schemas, (of_topics, of_filter)) =

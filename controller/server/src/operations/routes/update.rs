@@ -28,16 +28,17 @@ pub async fn update(server: &Server, request: v1::UpdateRouteRequest) -> Result<
     if let Some(reply) = server.repeated(&context).await? {
         return Ok(reply);
     }
-    let (command, mut notes) = check_update(server, request).await?;
+    let (command, notes) = check_update(server, request).await?;
     let checker = server.checker().await?;
     let mut coverage = String::new();
+    let mut found = Vec::new();
     if let Command::UpdateRoute { route, from, to, .. } = &command {
         let has_new_patterns = from.filter != to.filter || from.groups != to.groups;
         let (admitted, (summary, findings)) = tokio::try_join!(
             admit(&checker, route, &command, from.filter != to.filter, received_at),
             covered(&checker, route, has_new_patterns.then_some(to))
         )?;
-        notes.extend([findings, admitted].concat());
+        found = [findings, admitted].concat();
         coverage = summary;
     }
     let mut reply = path_change::propose(server, context, command.clone(), notes).await?;
@@ -45,7 +46,10 @@ pub async fn update(server: &Server, request: v1::UpdateRouteRequest) -> Result<
         && to.options.keeps_offsets()
         && (!from.options.keeps_offsets() || from.filter != to.filter)
     {
-        reply.notes.extend(markers::notes(&checker, &route, received_at).await);
+        found.extend(markers::notes(&checker, &route, received_at).await);
+    }
+    for note in found {
+        note.add_to(&mut reply);
     }
     Ok(v1::ChangeReply { coverage, ..reply })
 }

@@ -363,9 +363,22 @@ fn is_slow(output: &Output) -> bool {
         .any(|phrase| output.contains(phrase))
 }
 
+/// The JSON has the code of each note from the leader. The CLI prints those too, among its own.
 fn notes(route: Route, output: &Output) -> Vec<Report> {
-    let notes = output.stderr.lines().filter(|line| line.starts_with("note:") || line.starts_with("warning:"));
-    notes.map(|note| Report::new(route, sentences::code_of_note(note), note)).collect()
+    let result: Value = serde_json::from_str(&output.stdout).unwrap_or_default();
+    let report = |line: &str| {
+        let code = match result["notes"].as_array() {
+            Some(notes) => {
+                // A suggested command continues on the next line.
+                let start = line.trim_start_matches("note: ");
+                let note = notes.iter().find(|note| text(&note["text"]).starts_with(start));
+                note.and_then(|note| note["code"].as_str()).unwrap_or("note")
+            }
+            None => sentences::code_of_earlier_note(line),
+        };
+        Report::new(route, code, line)
+    };
+    output.stderr.lines().filter(|line| line.starts_with("note:") || line.starts_with("warning:")).map(report).collect()
 }
 
 fn findings(route: Route, checks: &[Value], is_failover: bool) -> Vec<Report> {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use common::config::RouteConfig;
 use common::ids::RouteName;
+use model::condition::Note;
 use tokio::time::{Instant, timeout_at};
 
 use crate::Checker;
@@ -26,7 +27,7 @@ pub async fn forecast(checker: &Checker, view: RouteView, config: RouteConfig, t
 }
 
 /// For a route that was just added. Its events have the result if that takes too long for a response.
-pub async fn notes(checker: &Checker, route: &RouteName, received_at: Instant) -> Vec<String> {
+pub async fn notes(checker: &Checker, route: &RouteName, received_at: Instant) -> Vec<Note> {
     let name = route.clone();
     let found = checker.look(move |handle| {
         let state = handle.state();

@@ -10,7 +10,7 @@ use common::states::PlanAction;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::reader::{IsolationLevel, ReadClusters};
 use kafka_core::error::Error;
-use model::condition::{Code, Condition, merge_topics};
+use model::condition::{Code, Condition, Note, merge_topics};
 
 use super::report::{self, TopicCopies};
 use super::search::{Searcher, Subject, TASK, log_offsets};
@@ -127,15 +127,16 @@ impl Forecast {
     }
 
     /// For `route add`.
-    pub fn notes(self) -> Vec<String> {
+    pub fn notes(self) -> Vec<Note> {
         let records: u64 = self.copies.values().sum();
-        let mut notes = Vec::from_iter((records > 0).then(|| format!("the route {}", report::continues(records))));
+        let mut notes =
+            Vec::from_iter((records > 0).then(|| format!("the route {}", report::continues(records))).map(Note::from));
         let mut conditions = self.conditions;
         for (topic, reason) in self.waiting {
             let detail = format!("topic {topic} waits: {reason}");
             conditions.push(Condition::failed(Code::CopyingWaits, detail, "").on_topic(&topic));
         }
-        notes.extend(merge_topics(conditions).iter().map(Condition::note));
+        notes.extend(merge_topics(conditions).iter().map(Note::from));
         notes
     }
 }

@@ -10,7 +10,7 @@ use common::states::PlanAction;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka_core::error::{Error, ErrorKind};
-use model::condition::{Code, Condition};
+use model::condition::{Code, Condition, Note};
 use tokio::time::{Instant, timeout_at};
 
 use crate::Checker;
@@ -78,34 +78,35 @@ impl Markers {
         conditions.extend(unread(&self.topics).map(|why| Condition::unknown(Code::ExtraMarkers, why)));
     }
 
-    fn notes(&self, route: &RouteName) -> Vec<String> {
+    fn notes(&self, route: &RouteName) -> Vec<Note> {
         if let Some(refusal) = self.refusal() {
-            return vec![refusal.note()];
+            return vec![Note::from(&refusal)];
         }
         let topics = self.topics.as_deref().unwrap_or_default();
         let waiting = |report: &MarkerReport| {
             report.reason_to_wait().map(|reason| format!("topic {} waits: {reason}", report.subject.topic))
         };
-        let mut notes: Vec<String> = topics.iter().filter_map(waiting).take(NOTES_MAX).collect();
+        let mut notes: Vec<Note> = topics.iter().filter_map(waiting).take(NOTES_MAX).map(Note::from).collect();
         let marked = with_markers(topics);
         if !marked.is_empty() {
-            notes.push(format!(
+            let text = format!(
                 "{}: the target gets markers that the source lacks: {EFFECTS}; for each topic: {}",
                 listed(marked),
                 command!("replisome route plan {}", route)
-            ));
+            );
+            notes.push(Note { code: Some(Code::ExtraMarkers), text });
         }
-        notes.extend(unread(&self.topics));
+        notes.extend(unread(&self.topics).map(|text| Note { code: Some(Code::ExtraMarkers), text }));
         notes
     }
 }
 
 /// The notes on a route that was just added or changed. The change stands, so nothing here can fail.
-pub async fn notes(checker: &Checker, route: &RouteName, received_at: Instant) -> Vec<String> {
+pub async fn notes(checker: &Checker, route: &RouteName, received_at: Instant) -> Vec<Note> {
     let Some(view) = view(checker, route).await else { return Vec::new() };
     let Ok(markers) = timeout_at(received_at + RESPONSE_TIME_MAX, Markers::of(checker, view)).await else {
         let plan = command!("replisome route plan {}", route);
-        return vec![format!("timeout while checking which topics get markers: {plan}")];
+        return vec![Note::from(format!("timeout while checking which topics get markers: {plan}"))];
     };
     markers.map(|markers| markers.notes(route)).unwrap_or_default()
 }
