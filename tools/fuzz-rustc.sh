@@ -6,7 +6,7 @@ set -euo pipefail
 case ${CARGO_CRATE_NAME:-} in
   "" | build_script_build) exec "$@" ;;
   # Optimizing these takes minutes, and little of their code decodes anything.
-  replisome | replisome_controller | replisome_worker) level=0 ;;
+  replisome | replisome_controller* | replisome_worker) level=0 ;;
   *) level=1 ;;
 esac
 exec "$@" -Copt-level="$level" -Cpasses=sancov-module \

@@ -218,7 +218,7 @@ fn a_login_is_taken_from_java_or_librdkafka() {
         (&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", &plain)], ("PLAIN", "u", "p;\"")),
         (
             &[("sasl.mechanism", "SCRAM-SHA-512"), ("sasl.jaas.config", &scram)],
-            ("SCRAM-SHA-512", "u", "replisome-kafka"),
+            ("SCRAM-SHA-512", "u", env!("CARGO_PKG_NAME")),
         ),
         (&[("sasl.mechanisms", "plain"), ("sasl.username", "u"), ("sasl.password", " p ")], ("PLAIN", "u", " p ")),
     ];

@@ -12,7 +12,7 @@
 //!  both: records ────────────────> scan ─────────┘
 //! ```
 //!
-//! - At the other cluster, a group continues with the first record that it has not read: see `crate::translation`.
+//! - At the other cluster, a group continues with the first record that it has not read: see `logs::translation`.
 //! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
 //!   read, and the group gets the lowest of these offsets: see `offset_limits` and `shared`.
 //! - The group's status counts the unread records that the target lacks and will never get.
