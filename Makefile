@@ -88,11 +88,10 @@ bench-control: ## benchmark the controllers; ARGS=--json for scripts
 bench: ## run all benchmarks; resumes; BIN=FILE measures that binary
 	@tools/setup.sh chaos
 	@test -n "$(BIN)" || cargo build --release --locked -p replisome
-	@cargo build --release --locked -p replisome-scale
-	@tools/cargo.sh build --config tools/optimized.toml --bin replisome-bench
+	@cargo build --release --locked -p replisome-scale -p replisome-bench
 	@target=$$(tools/target-directory.sh) \
 	  && binary=$$(realpath -e "$(or $(BIN),$$target/release/replisome)") \
-	  && REPLISOME_BIN="$$binary" "$$target/debug/replisome-bench" \
+	  && REPLISOME_BIN="$$binary" "$$target/release/replisome-bench" \
 	    --scale "$$target/release/replisome-scale" --output "$$target/bench" $(ARGS)
 
 check: ## check formatting, lints and .proto files; change nothing
