@@ -264,12 +264,14 @@ impl Next {
 mod tests {
     use std::time::Duration;
 
+    use common::config::RouteSettings;
     use kafka_core::error::ErrorKind;
+    use model::table::Command;
     use tokio::task::JoinHandle;
     use tokio::time::sleep;
 
     use super::*;
-    use crate::fixtures::route;
+    use crate::fixtures::{clusters, lead, route, settings};
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -363,6 +365,24 @@ mod tests {
         assert!(health.lock().failure.is_some());
         sleep(SECOND * 3).await;
         assert_eq!(health.lock().failure, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_panic_fails_only_the_task_of_its_route() {
+        let fleet = lead(clusters(&[]), settings()).await;
+        let other: RouteName = "other".parse().unwrap();
+        let settings = RouteSettings { group: "other".into(), ..settings() };
+        fleet.handle.propose("test", Command::AddRoute { route: other.clone(), settings }).await.unwrap();
+        tokio::spawn(each_route(&fleet.handle, all, |(name, _)| {
+            let panics: Script = |_| panic!("as the test wants");
+            let works: Script = |round| Ok((RoundOutcome::Complete(round), Next::OnChange));
+            Scripted { script: if name == route() { panics } else { works }, rounds: 0 }
+        }));
+        sleep(SECOND * 3 / 2).await;
+        let conditions = fleet.handle.conditions(&fleet.handle.state());
+        let failed = Vec::from_iter(conditions.iter().filter(|condition| condition.code == Code::TaskFailed));
+        assert!(matches!(failed[..], [only] if only.is_on_route(&route())), "{failed:?}");
+        assert_eq!(fleet.handle.results::<Scripted>().all(), [(other, 1)].into());
     }
 
     #[tokio::test(start_paused = true)]

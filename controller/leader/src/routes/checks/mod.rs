@@ -1,30 +1,23 @@
 //! Repeats checks of a switch, so that a standby shows a loss before a failover does: deleted copies, partition counts
 //! and ACLs. A switch runs them itself, and adds what it finds to the same results.
-//!
-//! Rounds begin at ticks that all routes share. The routes of one tick take turns, and share clients and responses.
 
 mod deleted_records;
+mod ticks;
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::Arc;
 
-use common::by_side::BySide;
-use common::ids::{ClusterName, RouteName, TopicName};
-use kafka_core::error::Error;
+use common::ids::{RouteName, TopicName};
 use model::condition::{Code, Condition, ConditionState, remember};
 use model::table::State;
 use model::topology::Topology;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::topics::acls::{Access, compare};
+use super::topics::acls::compare;
 use super::topics::settings;
 use super::topics::settings::gap_check::DECIDED_WITHOUT_SOURCE;
 use crate::base::errors::RequestError;
 use crate::clusters::ClusterAccess;
-use crate::clusters::probes::{Probes, TIMEOUT};
 use crate::driver::latest::{Latest, Round};
 use crate::driver::{
     Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, all_as_added, as_added, each_route,
@@ -33,16 +26,7 @@ use crate::routes::topics::copied::{CopiedTopics, still_applies};
 use crate::routes::topics::settings::gap_report::{WIDER_TARGET, partition_counts};
 use crate::{Checker, LeaderHandle};
 use deleted_records::Depth;
-
-/// A new leader first needs the reports of its workers.
-const FIRST_DELAY: Duration = Duration::from_secs(10);
-/// The time between two ticks.
-const INTERVAL: Duration = Duration::from_secs(30);
-/// A round can read records. The next one follows after this many times its duration, up to `INTERVAL_MAX`.
-const PAUSE_PER_ROUND: u32 = 100;
-const INTERVAL_MAX: Duration = Duration::from_secs(600);
-/// Lists of ACLs are long, and a cluster that refuses them logs each request.
-const ACCESS_INTERVAL: Duration = Duration::from_secs(300);
+use ticks::{Responses, Ticks};
 
 pub(crate) fn start(handle: &LeaderHandle, access: Arc<dyn ClusterAccess>) -> Driving {
     let ticks = Arc::new(Ticks::new(access));
@@ -51,8 +35,7 @@ pub(crate) fn start(handle: &LeaderHandle, access: Arc<dyn ClusterAccess>) -> Dr
         handle: leader.clone(),
         ticks: ticks.clone(),
         route,
-        tick: ticks.first_from(Instant::now()),
-        access_due_at: Instant::now(),
+        tick: ticks.next(),
     })
 }
 
@@ -104,7 +87,6 @@ struct ChecksTask {
     route: Incarnation,
     /// That of the next round.
     tick: Instant,
-    access_due_at: Instant,
 }
 
 impl RouteTask for ChecksTask {
@@ -118,23 +100,21 @@ impl RouteTask for ChecksTask {
         if Instant::now() < self.tick {
             return Ok((RoundOutcome::Incomplete, Next::At(self.tick)));
         }
-        if !is_active {
+        let outcome = if !is_active {
             round.publish(Checked::default());
-            self.tick = self.ticks.first_from(Instant::now() + INTERVAL / 2);
-            return Ok((RoundOutcome::Idle, Next::At(self.tick)));
-        }
-        let responses = self.ticks.responses(self.tick);
-        let mut turn = responses.lock().await;
-        // Only a count ends a known loss.
-        let depth = if round.last().has_problem() { Depth::Full } else { Depth::Suspicious };
-        let checked = self.check(&mut turn, depth).await;
-        // An operator waits for the end of a problem.
-        let has_problem = Self::merge(Some(round.last()), checked.clone()).has_problem();
-        let pause_max = if has_problem { INTERVAL } else { INTERVAL_MAX };
-        // The duration includes the turns of other routes, so that all of them together cause little load.
-        let pause = (self.tick.elapsed() * PAUSE_PER_ROUND).clamp(INTERVAL, pause_max);
-        self.tick = self.ticks.first_from(Instant::now() + pause - INTERVAL / 2);
-        Ok((RoundOutcome::Complete(checked), Next::At(self.tick)))
+            RoundOutcome::Idle
+        } else if let Some(responses) = self.ticks.begin_round(self.tick) {
+            let mut turn = responses.lock().await;
+            // Only a count ends a known loss.
+            let depth = if round.last().has_problem() { Depth::Full } else { Depth::Suspicious };
+            let checked = self.check(&mut turn, depth).await;
+            self.ticks.end_round(self.tick, Self::merge(Some(round.last()), checked.clone()).has_problem());
+            RoundOutcome::Complete(checked)
+        } else {
+            RoundOutcome::Incomplete
+        };
+        self.tick = self.ticks.next();
+        Ok((outcome, Next::At(self.tick)))
     }
 
     fn conditions(results: &Latest<Checked>, _: &LeaderHandle, state: &State) -> Vec<Condition> {
@@ -155,90 +135,24 @@ impl RouteTask for ChecksTask {
 }
 
 impl ChecksTask {
-    async fn check(&mut self, responses: &mut Responses, depth: Depth) -> Checked {
+    async fn check(&self, responses: &mut Responses, depth: Depth) -> Checked {
         let checker = &Checker { handle: self.handle.clone(), probes: responses.probes.clone() };
         let route = &self.route.0;
         if self.handle.has_topic_error(route) {
             compare_without_source(checker, route).await;
         }
-        // It fails only if the route has ended.
-        let deleted_records = deleted_records::check(checker, route, &BTreeSet::new(), depth).await.unwrap_or_default();
         let mut others = Vec::new();
         if let Some(copied) = copied_topics(&self.handle, route) {
             if let Ok(counts) = responses.partition_counts(&copied).await {
                 others.extend(wider_topics(&self.handle.state(), route, counts));
             }
-            if self.tick >= self.access_due_at {
+            if responses.is_access_due {
                 others.extend(compare(&copied.settings, &copied.topics, responses.access(&copied).await));
-                self.access_due_at = self.tick + ACCESS_INTERVAL;
             }
         }
+        // This comes last, so that its result replaces no newer one of a switch. It fails only if the route has ended.
+        let deleted_records = deleted_records::check(checker, route, &BTreeSet::new(), depth).await.unwrap_or_default();
         Checked { deleted_records, others }
-    }
-}
-
-/// The times at which rounds begin.
-struct Ticks {
-    access: Arc<dyn ClusterAccess>,
-    first: Instant,
-    /// The last one that has begun. Its clients end with its last round.
-    current: Mutex<(Instant, Weak<tokio::sync::Mutex<Responses>>)>,
-}
-
-impl Ticks {
-    fn new(access: Arc<dyn ClusterAccess>) -> Self {
-        let first = Instant::now() + FIRST_DELAY;
-        Self { access, first, current: Mutex::new((first, Weak::new())) }
-    }
-
-    /// The first tick that is not before this time.
-    fn first_from(&self, earliest: Instant) -> Instant {
-        let intervals = earliest.saturating_duration_since(self.first).as_nanos().div_ceil(INTERVAL.as_nanos());
-        self.first + INTERVAL * u32::try_from(intervals).unwrap_or(u32::MAX)
-    }
-
-    fn responses(&self, tick: Instant) -> Arc<tokio::sync::Mutex<Responses>> {
-        let mut current = self.current.lock();
-        if let Some(responses) = current.1.upgrade().filter(|_| current.0 == tick) {
-            return responses;
-        }
-        let responses = Arc::new(tokio::sync::Mutex::new(Responses {
-            probes: Probes::new(self.access.clone()).with_shared_admins(),
-            partition_counts: BTreeMap::new(),
-            access: BTreeMap::new(),
-        }));
-        *current = (tick, Arc::downgrade(&responses));
-        responses
-    }
-}
-
-type PartitionCounts = Result<BTreeMap<TopicName, u32>, Error>;
-
-/// What the rounds of one tick share.
-struct Responses {
-    probes: Probes,
-    partition_counts: BTreeMap<ClusterName, PartitionCounts>,
-    /// By source and target, and by whether the groups of the source were listed.
-    access: BTreeMap<(ClusterName, ClusterName, bool), BySide<Access>>,
-}
-
-impl Responses {
-    /// Those of the target.
-    async fn partition_counts(&mut self, copied: &CopiedTopics) -> &PartitionCounts {
-        let target = &copied.clusters.target;
-        match self.partition_counts.entry(target.name.clone()) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => {
-                entry.insert(self.probes.send(target.clone(), TIMEOUT, |admin| admin.topics()).await)
-            }
-        }
-    }
-
-    async fn access(&mut self, CopiedTopics { settings, clusters, .. }: &CopiedTopics) -> &BySide<Access> {
-        match self.access.entry((settings.source.clone(), settings.target.clone(), settings.groups.is_some())) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Access::of_both(&self.probes, settings, clusters.clone()).await),
-        }
     }
 }
 
@@ -281,22 +195,9 @@ async fn compare_without_source(checker: &Checker, route: &RouteName) {
 mod tests {
     use tokio::time::sleep;
 
+    use super::ticks::{FIRST_DELAY, INTERVAL};
     use super::*;
-    use crate::fixtures::{access, clusters, lead, route, settings};
-
-    #[tokio::test(start_paused = true)]
-    async fn only_the_rounds_of_one_tick_share_responses() {
-        let ticks = Ticks::new(access(&clusters(&[])));
-        let first = ticks.first_from(Instant::now());
-        assert_eq!(first, Instant::now() + FIRST_DELAY);
-        assert_eq!(ticks.first_from(first), first);
-        let second = ticks.first_from(first + Duration::from_millis(1));
-        assert_eq!(second, first + INTERVAL);
-
-        let of_first = ticks.responses(first);
-        assert!(Arc::ptr_eq(&of_first, &ticks.responses(first)));
-        assert!(!Arc::ptr_eq(&of_first, &ticks.responses(second)));
-    }
+    use crate::fixtures::{clusters, lead, route, settings};
 
     #[tokio::test(start_paused = true)]
     async fn a_wider_target_is_a_condition_of_status_and_of_a_switch() {

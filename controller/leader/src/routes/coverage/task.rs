@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::read::{self, Groups};
 use super::{selection, standing};
 use crate::base::lookup;
+use crate::base::table_work::TableWork;
 use crate::clusters::Pools;
 use crate::clusters::probes::{Probes, TIMEOUT};
 use crate::driver::latest::{Latest, Round};
@@ -34,11 +35,13 @@ const LOOKUP_INTERVAL: Duration = Duration::from_secs(15);
 const JOIN_TIME: Duration = Duration::from_millis(100);
 
 pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
-    // A lost cluster must not use up the threads for operators' requests.
+    // Neither a lost cluster nor many routes must use up the threads for operators' requests.
     let checker = Checker { handle: handle.clone(), probes: Probes::new(pools.access()) };
+    let work = handle.context.table_work();
     let lookups = Arc::new(OpenLookups::default());
     each_route(handle, all_as_added, move |route| PatternsTask {
         checker: checker.clone(),
+        work: work.clone(),
         pools: pools.clone(),
         lookups: lookups.clone(),
         route,
@@ -49,6 +52,7 @@ pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
 
 struct PatternsTask {
     checker: Checker,
+    work: TableWork,
     /// Only for its ticks.
     pools: Pools<2>,
     lookups: Arc<OpenLookups>,
@@ -71,7 +75,8 @@ impl RouteTask for PatternsTask {
             return Ok((RoundOutcome::Incomplete, self.next_tick()));
         }
         let route = self.route.0.clone();
-        let Some((own, patterns)) = self.checker.look(move |handle| unconfirmed_patterns(handle, &route)).await else {
+        let handle = self.checker.handle.clone();
+        let Some((own, patterns)) = self.work.run(move || unconfirmed_patterns(&handle, &route)).await else {
             self.last_lookup = None;
             round.publish(Vec::new());
             return Ok((RoundOutcome::Idle, self.next_tick()));
@@ -85,7 +90,7 @@ impl RouteTask for PatternsTask {
         };
         let listing = self.lookups.listing(&self.checker.probes, clusters, own.clone()).await;
         // A pattern is compared with each name of the source.
-        let found = self.checker.look(move |_| findings(&own, &listing)).await;
+        let found = self.work.run(move || findings(&own, &listing)).await;
         Ok((RoundOutcome::Complete(found), self.next_tick()))
     }
 

@@ -67,8 +67,10 @@ struct Watch {
 /// A route without a filter causes no requests.
 pub(crate) fn start(handle: &LeaderHandle, access: Arc<dyn ClusterAccess>) -> Driving {
     let checker = Checker { handle: handle.clone(), probes: Probes::new(access) };
+    let turn = Arc::new(tokio::sync::Mutex::new(()));
     each_route(handle, all_as_added, move |route| FilterTask {
         checker: checker.clone(),
+        turn: turn.clone(),
         route,
         watch: Watch::default(),
     })
@@ -86,6 +88,8 @@ pub async fn refresh(checker: &Checker, route: &RouteName) {
 
 struct FilterTask {
     checker: Checker,
+    /// Routes take turns, because a sample that waits for a thread would time out.
+    turn: Arc<tokio::sync::Mutex<()>>,
     route: Incarnation,
     watch: Watch,
 }
@@ -105,6 +109,7 @@ impl RouteTask for FilterTask {
             round.publish(Vec::new());
             RoundOutcome::Idle
         } else {
+            let _turn = self.turn.lock().await;
             RoundOutcome::Complete(self.watch.update(&self.checker, &self.route.0, &round.last()).await)
         };
         Ok((outcome, Next::At(Instant::now() + POLL_INTERVAL)))
