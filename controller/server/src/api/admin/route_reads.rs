@@ -44,5 +44,8 @@ pub async fn stranded(
     request: v1::ListStrandedRequest,
 ) -> Result<v1::ListStrandedReply, RequestError> {
     let route = parse::name(&request.route)?;
-    stranded::list(&server.checker().await?, route, Duration::from_millis(request.age_max_ms)).await
+    let account = stranded::list(&server.checker().await?, route, Duration::from_millis(request.age_max_ms)).await?;
+    // The wait for a count also ends with the leadership.
+    server.confirmed().await?;
+    Ok(account)
 }
