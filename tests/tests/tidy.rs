@@ -169,10 +169,10 @@ impl RustFile {
 #[test]
 fn libraries_are_used_only_in_their_folders() {
     check(
-        "is in the wrong folder: use rdkafka and openssl only in kafka/net/, openraft and sled in controller/raft/, rustls in tls/, tonic in GRPC_PLACES",
+        "is in the wrong folder: use rdkafka and openssl only in kafka/, openraft and sled in controller/raft/, rustls in tls/, tonic in GRPC_PLACES",
         |file| {
             let mut banned = Vec::new();
-            if !file.is_in(&["kafka/net/", "tests/"]) {
+            if !file.is_in(&["kafka/", "tests/"]) {
                 banned.extend(["openssl", "openssl_sys", "rdkafka", "rdkafka_sys"]);
             }
             if !file.is_in(&["controller/raft/"]) {

@@ -30,6 +30,8 @@ mod incidents_test;
 #[cfg(test)]
 mod lag_test;
 #[cfg(test)]
+mod leader_metrics_test;
+#[cfg(test)]
 mod rebalance_test;
 mod responses;
 #[cfg(test)]

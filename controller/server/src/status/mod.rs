@@ -3,8 +3,6 @@
 pub(crate) mod delivery;
 mod format;
 pub(crate) mod leader_metrics;
-#[cfg(test)]
-mod leader_metrics_test;
 mod members;
 mod outages;
 #[cfg(test)]
