@@ -3,15 +3,15 @@
 use metrics::{Unit, describe_counter, describe_histogram};
 
 /// Applied moves, by reason.
-pub const MOVES_TOTAL: &str = "replisome_moves_total";
+pub(crate) const MOVES_TOTAL: &str = "replisome_moves_total";
 /// Workers that restarted while they were registered, by whether they got their own partitions back at once.
-pub const QUICK_RETURNS_TOTAL: &str = "replisome_quick_returns_total";
+pub(crate) const QUICK_RETURNS_TOTAL: &str = "replisome_quick_returns_total";
 /// Unclean releases: see `UncleanRelease`.
-pub const UNCLEAN_RELEASES_TOTAL: &str = "replisome_unclean_releases_total";
+pub(crate) const UNCLEAN_RELEASES_TOTAL: &str = "replisome_unclean_releases_total";
 /// The duration of planning.
-pub const PLAN_SECONDS: &str = "replisome_plan_seconds";
+pub(crate) const PLAN_SECONDS: &str = "replisome_plan_seconds";
 /// The bytes of batches that this controller has fetched, by task.
-pub const FETCHED_BYTES_TOTAL: &str = "replisome_controller_fetched_bytes_total";
+pub(crate) const FETCHED_BYTES_TOTAL: &str = "replisome_controller_fetched_bytes_total";
 
 /// Registers the descriptions with the recorder.
 pub fn describe() {

@@ -6,7 +6,7 @@ pub fn split_lists(patterns: &[String]) -> Vec<String> {
     patterns.iter().flat_map(|pattern| split_list(pattern)).collect()
 }
 
-pub fn is_list(pattern: &str) -> bool {
+pub(crate) fn is_list(pattern: &str) -> bool {
     split_list(pattern) != [pattern]
 }
 
@@ -78,7 +78,7 @@ pub fn literal(alternative: &str) -> Option<String> {
 }
 
 /// The regular expression for what looks like a glob: `orders.*` for `orders*`.
-pub fn from_glob(pattern: &str) -> Option<String> {
+pub(crate) fn from_glob(pattern: &str) -> Option<String> {
     let is_glob = pattern.chars().all(|symbol| symbol.is_alphanumeric() || "-_.*?|".contains(symbol));
     let regex = pattern.replace(".*", "*").replace('*', ".*").replace('?', ".");
     (is_glob && regex != pattern).then_some(regex)

@@ -3,11 +3,11 @@
 use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 
 /// The latency of syncs of the data directory.
-pub const FSYNC_SECONDS: &str = "replisome_controller_fsync_seconds";
+pub(crate) const FSYNC_SECONDS: &str = "replisome_controller_fsync_seconds";
 /// The bytes that this controller has appended to its log.
 pub const LOG_BYTES_TOTAL: &str = "replisome_controller_log_bytes_total";
 /// The free space on the data directory's disk in bytes.
-pub const DISK_FREE: &str = "replisome_controller_disk_free_bytes";
+pub(crate) const DISK_FREE: &str = "replisome_controller_disk_free_bytes";
 
 /// Registers the descriptions with the recorder.
 pub fn describe() {

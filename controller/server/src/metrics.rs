@@ -12,13 +12,13 @@ pub const TERM: &str = "replisome_controller_term";
 /// The last log index that this controller has applied.
 pub const APPLIED: &str = "replisome_controller_applied_index";
 /// 1 on the leader, else 0.
-pub const IS_LEADER: &str = "replisome_controller_is_leader";
+pub(crate) const IS_LEADER: &str = "replisome_controller_is_leader";
 /// 1 while this controller knows a leader with a quorum, else 0.
-pub const HAS_QUORUM: &str = "replisome_controller_has_quorum";
+pub(crate) const HAS_QUORUM: &str = "replisome_controller_has_quorum";
 /// Sessions by state; only on the leader.
-pub const SESSIONS: &str = "replisome_controller_sessions";
+pub(crate) const SESSIONS: &str = "replisome_controller_sessions";
 /// 1 while moves are held because many workers are missing; only on the leader.
-pub const MOVES_HELD: &str = "replisome_controller_moves_held";
+pub(crate) const MOVES_HELD: &str = "replisome_controller_moves_held";
 /// Partitions by state; only on the leader.
 pub const PARTITIONS: &str = "replisome_controller_partitions";
 /// Registers the descriptions with the recorder.

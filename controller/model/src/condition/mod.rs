@@ -31,7 +31,8 @@ pub use merge::{merge_topics, refresh, remember};
 pub use note::Note;
 pub use onsets::Onsets;
 pub use rule::{Area, Effect, Needs, Rule};
-pub use views::{add_outlook, followed_by_names, notes, problems};
+pub(crate) use views::followed_by_names;
+pub use views::{add_outlook, notes, problems};
 
 /// How many names one condition keeps.
 const NAMES_MAX: usize = 1_000;

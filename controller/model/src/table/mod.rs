@@ -48,9 +48,10 @@ mod types;
 pub use commands::beyond;
 pub use queries::desired_state::DesiredState;
 pub use queries::direction::Direction;
+pub use queries::invariants;
+pub(crate) use queries::provenance_paths;
 pub use queries::rolling::RollingRole;
 pub use queries::topic_state::TopicState;
-pub use queries::{invariants, provenance_paths};
 pub use rows::{
     Accept, Accepting, AssignmentState, Balance, Destination, GROUPS_AT_TARGET_MAX, HomeCause, LeaderClaim, LeftImport,
     PartitionRow, Presence, ReassignmentDelay, Retired, Rolling, Route, Run, Session, State, Switch, SwitchPause,

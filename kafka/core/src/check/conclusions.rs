@@ -20,7 +20,7 @@ pub struct Feature {
 pub const AT_LEAST_ONCE: Feature =
     Feature { name: "at-least-once", needs: &[Brokers, Write], otherwise: "routes cannot copy to this cluster" };
 
-pub const EXACTLY_ONCE: Feature = Feature {
+pub(crate) const EXACTLY_ONCE: Feature = Feature {
     name: "exactly-once",
     needs: &[Brokers, Batches, Write, Read, RecordsUnchanged, IdsAccepted, IdsReturned, RepeatDropped, SkipRefused],
     otherwise: "records can arrive twice after a failure",

@@ -188,7 +188,7 @@ pub fn codec(properties: &ClientProperties) -> Option<Codec> {
 }
 
 /// Whether clients authenticate with Kerberos. Follows references; `false` if they lead nowhere.
-pub fn uses_kerberos(properties: &ClientProperties) -> bool {
+pub(crate) fn uses_kerberos(properties: &ClientProperties) -> bool {
     let given = Given { properties, follows: true };
     security::protocol(&given).is_ok_and(|protocol| protocol.starts_with("sasl"))
         && matches!(sasl::mechanism(&given), Ok(Some((_, kerberos::MODULE))))

@@ -33,7 +33,8 @@ use route::Inputs;
 use task::TombstonesTask;
 
 pub use check::check;
-pub use finding::{Finding, Findings, RouteFindings, describe_stale_keys, describe_waiting};
+pub(crate) use finding::describe_waiting;
+pub use finding::{Finding, Findings, RouteFindings, describe_stale_keys};
 
 /// How many routes may compare large partitions at once.
 const LARGE_STEPS_MAX: usize = 2;

@@ -26,7 +26,8 @@ use crate::driver::{Driving, each_route};
 use crate::routes::schemas::subjects::routes_with_schemas;
 use task::SchemaIdsTask;
 
-pub use check::{check, check_since};
+pub use check::check;
+pub(crate) use check::check_since;
 pub use task::{FullRound, Results, RouteResult};
 
 pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {

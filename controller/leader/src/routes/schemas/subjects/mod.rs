@@ -29,11 +29,12 @@ use crate::clusters::Pools;
 use crate::driver::{Driving, each_route};
 use task::SchemasTask;
 
-pub use guid_keys::read_guid_keys;
+pub(crate) use guid_keys::read_guid_keys;
 pub use last_pass::{LastPass, LastPassResult};
 pub(super) use priority::in_background_until;
 pub use task::{KeyedTopics, Results, RouteResult};
-pub use view::{Setup, View, has_schemas, routes_with_schemas};
+pub(crate) use view::routes_with_schemas;
+pub use view::{Setup, View, has_schemas};
 
 /// How many routes have a pass at once. Each has several threads.
 const PASSES_MAX: usize = 16;

@@ -168,7 +168,12 @@ pub fn too_few(observation: &Observation<'_>) -> Reason {
 }
 
 /// The target topic cannot be created. The reason contains the command to create it, with the settings that prevent lost records.
-pub fn not_created(topic: &TopicName, partitions: u32, selection: &Selection, why: impl std::fmt::Display) -> Reason {
+pub(crate) fn not_created(
+    topic: &TopicName,
+    partitions: u32,
+    selection: &Selection,
+    why: impl std::fmt::Display,
+) -> Reason {
     let needed = selection.settings.iter().filter(|(_, setting)| setting.is_needed);
     let create =
         command!("kafka-topics --bootstrap-server TARGET --create --topic {} --partitions {}", topic, partitions)
