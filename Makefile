@@ -22,7 +22,7 @@ export REPLISOME_COMMIT := $(shell tools/commit.sh)
 demo: ## run a fleet on embedded brokers, without Docker or Java
 	@tools/setup.sh build
 	@test -e "$$(tools/target-directory.sh)/debug/replisome" \
-	  || echo "building replisome; the first build takes about 7 minutes on two cores"
+	  || echo "building replisome; the first build takes 5 to 10 minutes on two cores"
 	@tools/cargo.sh build --bin replisome
 	@"$$(tools/target-directory.sh)/debug/replisome" demo $(ARGS)
 
