@@ -37,6 +37,7 @@ pub mod schema_id;
 pub mod scrape;
 pub mod shell;
 pub mod states;
+pub mod streams;
 pub mod telemetry;
 pub mod text;
 pub mod version;

@@ -1,0 +1,29 @@
+//! The names that Kafka Streams gives to the internal topics of an application. Its consumer group has the application's id.
+
+/// State stores, repartitioning, and the two topics of a foreign-key join.
+const SUFFIXES: [&str; 4] =
+    ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+
+/// A topic of the application `a-b` also passes for one of `a`.
+pub fn is_internal_topic(application_id: &str, topic: &str) -> bool {
+    let Some(name) = topic.strip_prefix(application_id).and_then(|rest| rest.strip_prefix('-')) else { return false };
+    let is_of_unnamed_join = name.starts_with("KTABLE-FK-JOIN-SUBSCRIPTION-") && name.ends_with("-topic");
+    is_of_unnamed_join || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn internal_topics_begin_with_the_application_id() {
+        for topic in
+            ["app-sum-changelog", "app-by-region-repartition", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-07-topic"]
+        {
+            assert!(is_internal_topic("app", topic), "{topic}");
+        }
+        for topic in ["app-totals", "app-changelog", "apple-sum-changelog", "app"] {
+            assert!(!is_internal_topic("app", topic), "{topic}");
+        }
+    }
+}
