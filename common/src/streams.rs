@@ -11,9 +11,27 @@ pub fn is_internal_topic(application_id: &str, topic: &str) -> bool {
     is_of_unnamed_join || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
+/// The ids that the application can have which purges this topic after reading it. None for other kinds of topics.
+pub fn purging_applications(topic: &str) -> impl Iterator<Item = &str> {
+    let prefixes = topic.match_indices('-').map(|(end, _)| &topic[..end]);
+    prefixes.filter(|id| !id.is_empty() && is_internal_topic(id, topic) && !topic.ends_with("-changelog"))
+}
+
+/// Whether Kafka Streams purges a topic with such a name.
+pub fn is_purged(topic: &str) -> bool {
+    purging_applications(topic).next().is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn all_internal_topics_but_changelogs_are_purged() {
+        assert_eq!(Vec::from_iter(purging_applications("my-app-sum-repartition")), ["my", "my-app"]);
+        assert!(is_purged("app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-07-topic"));
+        assert!(!["app-sum-changelog", "app-repartition", "app-sum-topic"].into_iter().any(is_purged));
+    }
 
     #[test]
     fn internal_topics_begin_with_the_application_id() {

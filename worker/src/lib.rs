@@ -42,6 +42,8 @@ mod incidents_test;
 #[cfg(test)]
 mod lanes_test;
 #[cfg(test)]
+mod purges_test;
+#[cfg(test)]
 mod random_test;
 #[cfg(test)]
 mod world_test;

@@ -124,6 +124,7 @@ pub(super) struct WorldOf<K: Tested> {
     pub(super) target: FakeCluster,
     pub(super) clients: Arc<FakeClients>,
     /// For the next process.
+    pub(super) source_topic: &'static str,
     pub(super) memory_bytes: usize,
     pub(super) commit_interval: Duration,
     pub(super) options: RouteOptions,
@@ -208,6 +209,7 @@ impl<K: Tested> WorldOf<K> {
             source,
             target,
             clients,
+            source_topic: "t",
             memory_bytes,
             commit_interval,
             options: RouteOptions::default(),
@@ -258,14 +260,18 @@ impl<K: Tested> WorldOf<K> {
         }
     }
 
-    /// Gives the process a partition of a route that copies topic `t` to this topic.
+    /// Gives the process a partition of a route that copies the source topic to this topic.
     pub(super) fn assign(&mut self, route: &RouteConfig, partition: u32, target: &str) {
         let origin = self.target.topic_id(target).map(OriginTag::of);
         let filter = BatchFilter { producers: self.left_out_producers.clone(), origin, ..BatchFilter::default() };
         let grant = Grant {
-            partition: RoutePartition { route: route.name.clone(), ..route_partition(partition) },
+            partition: RoutePartition {
+                route: route.name.clone(),
+                topic: topic(self.source_topic),
+                ..route_partition(partition)
+            },
             target_topic: topic(target),
-            source_topic_id: self.source.topic_id("t").unwrap_or_default(),
+            source_topic_id: self.source.topic_id(self.source_topic).unwrap_or_default(),
             target_topic_id: self.target.topic_id(target).filter(|_| self.target_has_topic_ids).unwrap_or_default(),
             start: self.start_position,
             filter: self.tags_copies.then(|| Box::new(filter)),
@@ -385,11 +391,11 @@ impl<K: Tested> WorldOf<K> {
     }
 
     pub(super) fn committed_offset(&self, partition: u32) -> Option<i64> {
-        Some(self.source.group_offset(GROUP, "t", partition)?.next_offset.0)
+        Some(self.source.group_offset(GROUP, self.source_topic, partition)?.next_offset.0)
     }
 
     pub(super) fn is_copied(&self, partition: u32) -> bool {
-        self.committed_offset(partition) == Some(self.source.end("t", partition).0)
+        self.committed_offset(partition) == Some(self.source.end(self.source_topic, partition).0)
     }
 
     /// D1, D2, D3: the records at the target, in order of first arrival, are a prefix of the source. Returns their

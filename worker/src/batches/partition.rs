@@ -559,6 +559,7 @@ impl Partition {
             self.continue_at(reader.position, now);
         }
         self.stage = Stage::Copying(reader.with_filter_of(&self.claim.assignment));
+        self.skip_purged_records(now);
     }
 
     /// Called when it is known that the target lacks the records from `position` on.

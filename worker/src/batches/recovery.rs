@@ -266,6 +266,12 @@ impl Recovery {
         self.restart_sequence(Some(format!("{cause}, so records can arrive twice")))
     }
 
+    /// Continues at the log start offset of the source. The copies that the search has found cannot be compared any more.
+    pub(super) fn resume_after_purge(&mut self, log_start: i64, report: &mut Report) -> ResumePoint {
+        self.last_search.source = log_start;
+        self.copy_again("the source has deleted records that the target has", report)
+    }
+
     fn restart_sequence(&mut self, recopy_reason: Option<String>) -> ResumePoint {
         let LastSearch { source, target_end, .. } = self.last_search;
         self.offset_syncs = self.restarted_at(source, target_end);

@@ -210,6 +210,11 @@ impl Claim {
         self.history.producer_expiry
     }
 
+    /// Where copying continues, if Kafka Streams has read and purged the records at this position.
+    pub fn position_after_purge(&self, position: Position) -> Option<Position> {
+        self.history.purged_until.filter(|until| position.next_offset < *until).map(Position::at)
+    }
+
     pub fn handle(&mut self, event: ClaimEvent, copy_state: CopyState, now: Now) -> Option<Start> {
         match event {
             ClaimEvent::Stop(deadline) => {
@@ -520,6 +525,12 @@ impl Claim {
                 (CheckCause::TargetLoss(found_at), _) if sent_at >= found_at => self.state = State::Owned,
                 (CheckCause::SourceLimitUnknown, _) if self.limits().source_batch_bytes_max.is_some() => {
                     self.state = State::Owned
+                }
+                (CheckCause::OutOfRange, Some(range))
+                    if self.position_after_purge(copy_state.acked_offset)
+                        == Some(Position::at(range.log_start_offset)) =>
+                {
+                    self.state = State::Owned;
                 }
                 (cause @ (CheckCause::OutOfRange | CheckCause::Truncated), Some(range)) => {
                     match source_loss(cause, copy_state.acked_offset, range) {

@@ -256,6 +256,7 @@ pub(super) fn resolve_start(job: &mut Job, range: SourceRange, looked_up: Option
         job.position = looked_up.map(Position::at);
         return;
     };
+    job.range = Some(range);
     // If nothing was copied yet, the position may be below the log start offset without a loss: another route may have
     // written filler records there and deleted them. The lane checks that.
     let has_no_copy = job.target_end.and(job.request.offset_syncs).is_some_and(|it| it.newest().sequence == 0);

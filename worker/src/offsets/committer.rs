@@ -44,6 +44,7 @@ use crate::log::log;
 use crate::offsets::checks::{self, Job, pending, unreachable};
 use crate::offsets::cut_off::CutOff;
 use crate::offsets::producer_expiry::ProducerExpiry;
+use crate::offsets::purges;
 use crate::offsets::request::{Assignment, Outcome, Request, RequestKind, Response};
 use crate::offsets::rules::{self, CommitDecision, CommitWhen};
 
@@ -86,6 +87,7 @@ impl Committer {
             }
         }
         checks::resolve_starts(&*source, &mut jobs);
+        purges::check(&mut *self.offsets, jobs.iter_mut().filter(|job| job.is_claim()), now);
         checks::read_source_compaction(&*source, &mut jobs);
         if Moment::now().since(read_started_at) > self.lease.heartbeat_interval() {
             for (job, committed) in self.read(pending(&mut jobs).collect()) {
@@ -97,6 +99,7 @@ impl Committer {
         self.commit(&mut jobs, now);
         self.read_claims_back(&mut jobs);
         checks::read_source_ranges(&*source, &mut jobs);
+        purges::check(&mut *self.offsets, jobs.iter_mut().filter(|job| !job.is_claim()), now);
         let is_stalled = jobs.iter().any(|job| job.request.is_stalled);
         let target_error = if is_stalled { target.check_brokers().unwrap_or_else(Some) } else { None };
         let target_error = target_error.map(|error| error.to_string());

@@ -8,6 +8,7 @@ pub mod cut_off;
 pub mod ends;
 pub mod limits;
 mod producer_expiry;
+mod purges;
 pub mod queue;
 pub mod request;
 mod rules;

@@ -87,6 +87,10 @@ pub struct History {
     pub is_target_starting: bool,
     /// Whether the worker was recently isolated from both the controllers and the target.
     pub cut_off: CutOff,
+    /// Kafka Streams has read and purged the source records before this offset, so they need not be copied.
+    pub purged_until: Option<NextOffset>,
+    /// Since when the committed offset of that application is below the log start offset.
+    pub purge_unexplained_since: Option<Instant>,
 }
 
 /// The limits of the target topic, and when they were read.

@@ -459,6 +459,13 @@ impl<C: Clients> Lane for RecordLane<C> {
         if let Some(start) = partition.claim.handle(event, state, now) {
             partition.in_flight = InFlight::new(start.position);
         }
+        if partition.claim.may_copy()
+            && !partition.is_assigned
+            && !state.is_writing
+            && let Some(position) = partition.claim.position_after_purge(partition.in_flight.acked_offset())
+        {
+            partition.in_flight = InFlight::new(position);
+        }
         self.producer.limit_batch_size(partition.claim.limits().batch_bytes_max, now);
         if partition.is_assigned && was_drained && partition.needs_restart(now) {
             partition.note_restart();

@@ -266,7 +266,7 @@ codes! {
 
     // Purged and deleted topics
 
-    /// The source regularly purges a topic without a retention, as Kafka Streams does. Nothing ever deletes the copies.
+    /// The source regularly purges a topic without a retention. Nothing ever deletes the copies.
     TargetGrows = "target-grows" => Rule::new(Topics, Warning).warns("purges"),
     /// With `--on-purge delete`, the target still has purged records: it refuses to delete them, or other records
     /// precede them.

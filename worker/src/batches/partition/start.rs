@@ -1,5 +1,5 @@
-//! Moves the offset at which copying starts: past records that the target already has, or past placeholder records
-//! (*fillers*) that another route has written to the source.
+//! Moves the offset at which copying starts: past records that the target already has or that Kafka Streams has purged,
+//! or past placeholder records (*fillers*) that another route has written to the source.
 //!
 //! An *offset sync* is a source offset with its target offset and producer sequence.
 
@@ -16,6 +16,7 @@ use crate::batches::gaps::Observation;
 use crate::batches::outage::Outage;
 use crate::batches::prefix::{PrefixComparison, Step};
 use crate::batches::source_start::Verdict;
+use crate::clock::Now;
 
 /// The backoff between fetches while the source does not yet have the record that a decision needs.
 const SOURCE_BACKOFF: Duration = Duration::from_millis(250);
@@ -110,6 +111,25 @@ impl Partition {
 
 /// Following the log start offset of the source.
 impl Partition {
+    /// Lets a new reader start after the records that Kafka Streams has read and purged. They are a gap like one of
+    /// compaction, so the producer id and the offset syncs stay valid.
+    pub(super) fn skip_purged_records(&mut self, now: Now) {
+        let Stage::Copying(reader) = &mut self.stage else { return };
+        let Some(position) = self.claim.position_after_purge(self.acked_offset) else { return };
+        if position.next_offset <= reader.position.next_offset {
+            return;
+        }
+        if reader.is_skipping() {
+            let resume = self.recovery.resume_after_purge(position.next_offset.0, &mut self.claim.report);
+            self.resume(resume, now);
+            return;
+        }
+        reader.position = position;
+        if self.identical.is_none() {
+            self.recovery.on_records_filtered(position.next_offset.0, self.writer.next_sequence());
+        }
+    }
+
     /// Handles a Fetch response from the source before any record was copied. Returns whether to copy its batches.
     pub(super) fn follow_source_start(&mut self, next_offset: i64, fetched: &Fetched, cx: &mut Context<'_>) -> bool {
         let verdict = self.source_start.on_fetched(next_offset, fetched, cx.now);

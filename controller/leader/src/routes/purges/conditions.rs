@@ -17,12 +17,9 @@ pub(super) fn grows(view: &View, topic: &TopicName) -> Condition {
     let detail = format!("the source purges topic {topic} regularly, but its copy has no retention and grows for ever");
     let engine = (view.settings.engine == Engine::Records).then_some("batches");
     let follow = command!("replisome route update {} --on-purge delete", view.route).with("--engine", engine);
-    let mut remedy = "add the topic to --shorter-retention of the route, and set retention.ms on the copy".to_owned();
+    let mut remedy = "name it in --shorter-retention, and set retention.ms on the copy".to_owned();
     if !view.settings.has_provenance() {
-        remedy += &format!(
-            "; or, unless a purge was a mistake, delete now and from now on what the source has deleted, in all \
-             topics of the route: {follow}"
-        );
+        remedy += &format!("; or follow all past and future purges of all topics: {follow}");
     }
     Condition::failed(Code::TargetGrows, detail, remedy).on_route(&view.route).on_topic(topic)
 }

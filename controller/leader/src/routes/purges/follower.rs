@@ -10,6 +10,7 @@ use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartitio
 use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::reason::Side;
 use common::route_options::OnPurge;
+use common::streams::{is_purged, purging_applications};
 use kafka_core::batch::Batch;
 use kafka_core::client::admin::{GroupOffsets, TopicConfigs};
 use kafka_core::client::reader::{Cancellation, IsolationLevel, Reader};
@@ -31,6 +32,9 @@ use crate::routes::topics::selection::describe;
 
 /// How often the settings of topics are read again.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(60);
+/// The purges of Kafka Streams are normal. Their copies are reported only from this number in one partition on, which is
+/// about a gigabyte of small records.
+const STREAMS_COPIES_MAX: i64 = 10_000_000;
 
 #[derive(Default)]
 pub(super) struct Follower {
@@ -184,15 +188,14 @@ impl Follower {
         BySide { source, target }: BySide<&Cluster>,
         purges: &[Purge],
     ) -> Result<Vec<Condition>, Error> {
+        // The partitions, and about how many purged records each of their targets has.
         let mut kept = Vec::new();
         if view.settings.engine == Engine::Batches {
             for purge in purges {
-                if self
-                    .translator
-                    .lower_bound(&purge.starts)
-                    .is_some_and(|end| purge.has_copies_before(view, end.get()))
+                if let Some(end) = self.translator.lower_bound(&purge.starts)
+                    && purge.has_copies_before(view, end.get())
                 {
-                    kept.push(&purge.starts);
+                    kept.push((&purge.starts, end.get() - purge.target_start()));
                 }
             }
         } else {
@@ -206,14 +209,21 @@ impl Follower {
                         > SourceOffset::new(source_end.0) - starts.source_offset
                     && !view.shared.contains(&starts.source.topic)
                 {
-                    kept.push(starts);
+                    let at_target = target_end.0 - starts.target_start.get();
+                    kept.push((starts, at_target - (source_end.0 - starts.source_offset.get())));
                 }
             }
         }
         let now = Instant::now();
         let mut growing = BTreeSet::new();
         self.recurrence.retain(|topic| view.topics.contains_key(topic));
-        for starts in kept {
+        let has_streams_names = kept.iter().any(|(starts, _)| is_purged(starts.source.topic.as_str()));
+        let groups = if has_streams_names { visible_groups(source)? } else { BTreeSet::new() };
+        for (starts, records) in kept {
+            let is_of_streams = purging_applications(starts.source.topic.as_str()).any(|id| groups.contains(id));
+            if is_of_streams && records < STREAMS_COPIES_MAX {
+                continue;
+            }
             self.recurrence.observe(&starts.source, starts.source_offset.get(), now);
             if self.recurrence.is_regular(&starts.source, now) {
                 growing.insert(&starts.source.topic);
@@ -333,6 +343,14 @@ impl Purge {
 
     fn has_copies_before(&self, view: &View, target_offset: i64) -> bool {
         self.first_copy(view).is_some_and(|first| first.max(self.target_start()) < target_offset)
+    }
+}
+
+fn visible_groups(cluster: &Cluster) -> Result<BTreeSet<&str>, Error> {
+    match cluster.list_groups() {
+        Ok(groups) => Ok(groups.iter().map(|group| group.name.as_str()).collect()),
+        Err(error) if error.is_retryable() => Err(error),
+        Err(_) => Ok(BTreeSet::new()),
     }
 }
 
