@@ -3,10 +3,10 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
-use replisome_tests::groups::{records, wait_for_state, write_ledger};
+use replisome_tests::groups::{next_record, records, wait_for_state, write_ledger};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::produce::Producer;
-use replisome_tests::{contents, wait};
+use replisome_tests::{contents, load, wait};
 
 const FOR_EVER: &[(&str, &str)] = &[("retention.ms", "-1")];
 
@@ -87,6 +87,77 @@ fn groups_skip_purged_records_and_the_target_deletes_only_their_copies() {
     target.delete_records(mixed, 0, 103);
     wait_for_log(&target, mixed, (113, 123));
     wait::until_true("the report ends", TIMEOUT, || !is_blocked());
+}
+
+#[test]
+fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
+    let (west, east) = shared();
+    let group = "regrouped";
+    let topics @ [input, state, drained, behind] =
+        ["regrouped-input", "regrouped-sum-changelog", "regrouped-a-repartition", "regrouped-b-repartition"];
+    for topic in topics {
+        let configs = if topic == state { &[("cleanup.policy", "compact")] } else { FOR_EVER };
+        Admin::new(west.bootstrap()).create_topic(topic, 1, configs);
+        load::fill(west.bootstrap(), topic, 1, 10, 10);
+    }
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("r", west, east, &["--include", "regrouped-.*", "--groups", group]);
+    fleet.ok(&["route", "wait", "r"]);
+    let assert_healthy = |route: &str| {
+        fleet.settle(route);
+        fleet.wait_for_codes(&[]);
+        let report = fleet.json(&["verify", "--route", "r"]);
+        assert!(report["equal_keys"] == 10 && report["skipped"] == 0 && report["deleted"] == 0, "{report}");
+    };
+    for (route, from, to, name) in [("r", west, east, "east"), ("r-back", east, west, "west")] {
+        let admin = Admin::new(from.bootstrap());
+        let producer = Producer::transactional(from.bootstrap(), group);
+        fleet.ok(&["route", "pause", route]);
+        fleet.wait_for_table("they are released", TIMEOUT, |table| {
+            let row = |topic: &str| table.rows.in_route(route, &(topic.to_owned(), 0));
+            [drained, behind].into_iter().all(|topic| row(topic).is_some_and(|row| row.state == "paused"))
+        });
+        for (topic, unread) in [(drained, 0), (behind, 6)] {
+            let end = admin.offsets(topic, 0, false).1 + 21;
+            producer.begin();
+            producer.send_all(topic, &records(route, 20));
+            producer.commit();
+            wait::until_true("the marker is written", TIMEOUT, || admin.offsets(topic, 0, false).1 == end);
+            admin.commit(group, topic, 0, end - unread, "");
+            admin.delete_records(topic, 0, end - unread);
+        }
+        fleet.ok(&["route", "resume", route]);
+        assert_healthy(route);
+
+        let moved = fleet.cli(&["group", "move", group, "--route", route, "--to", name]);
+        moved.expect(0, &[]);
+        let text = moved.to_string();
+        assert!(text.contains("are exact") && !text.contains("skip"), "{text}");
+        for topic in [drained, behind] {
+            let [at_home, after_move] = [from, to].map(|cluster| {
+                let offset = Admin::new(cluster.bootstrap()).committed(group, topic)[&0].offset;
+                next_record(&contents::read(cluster.bootstrap(), topic), offset)
+            });
+            assert_eq!(at_home, after_move, "{topic}");
+        }
+        let switched = fleet.cli(&["route", "switch", route, "--topic", state, "--topic", drained, "--topic", behind]);
+        switched.expect(0, &[]);
+        assert!(!switched.to_string().contains("purges"), "{switched}");
+    }
+    assert_healthy("r");
+
+    // After the end of a rolling switch, the application purges the copies.
+    fleet.ok(&["route", "switch", "r", "--rolling", "--topic", input]);
+    fleet.ok(&["route", "switch", "r"]);
+    let at_east = Admin::new(east.bootstrap());
+    let end = at_east.offsets(behind, 0, false).1;
+    at_east.commit(group, behind, 0, end, "");
+    at_east.delete_records(behind, 0, end);
+    assert_healthy("r-back");
+    load::fill(west.bootstrap(), state, 1, 1, 10);
+    let verified = fleet.cli(&["verify", "--route", "r", "--topic", state, "-o", "json"]);
+    verified.expect(1, &["differ in 1 place"]);
+    assert_eq!(verified.json()["differences"][0]["at_source"], true, "{verified}");
 }
 
 #[test]

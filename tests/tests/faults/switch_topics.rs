@@ -102,8 +102,9 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     }
     assert!(fleet.json(&["route", "describe", "move-back"])["exclude_groups"].to_string().contains("service-x"));
     fleet.cli(&["topic", "resume", "--route", "move", "service-b"]).expect(4, &["was switched"]);
-    let left_out = &fleet.json(&["verify", "--route", "move"])["left_out"];
-    assert!(left_out["service-b"].to_string().contains("it was switched"), "{left_out}");
+    for route in ["move", "move-back"] {
+        assert_eq!(fleet.json(&["verify", "--route", route])["left_out"].to_string(), "{}", "{route}");
+    }
 
     // The last service moves with the rest of the route, and then all return.
     services.iter_mut().for_each(|service| _ = service.producer.take().map(Load::stop));

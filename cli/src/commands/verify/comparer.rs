@@ -8,6 +8,7 @@ use common::ids::ClusterName;
 use common::offset_syncs::is_computed;
 use common::offsets::StartPosition;
 use common::reason::Side;
+use common::streams::is_purged;
 use futures_util::future::try_join;
 use kafka_core::client::reader::Reader;
 use kafka_core::error::{Error, ErrorKind};
@@ -77,6 +78,7 @@ impl<'a> Comparer<'a> {
             outcome.lost = deleted.records;
         }
         skip_to_rolling_start(partition, &mut extent);
+        let is_of_streams = !is_compacted && is_purged(partition.source.topic.as_str());
         if let Some(time) = self.since_ms {
             let start = self.target_times.get((partition.target.clone(), time)).await?;
             // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
@@ -99,6 +101,13 @@ impl<'a> Comparer<'a> {
         }
         if let Some((comparison, table)) = &mut keys {
             comparison.read(table).await?;
+        }
+        if is_of_streams && job.extent.target.start > 0 && deleted.records == 0 {
+            // The application has purged these while it ran at the target.
+            outcome.skipped = 0;
+            if let Some(records) = &mut outcome.records {
+                records.skipped = 0;
+            }
         }
         self.progress.borrow_mut().advance(job.index, i64::MAX);
         Ok(Started { outcome, keys })
@@ -158,6 +167,9 @@ impl<'a> Comparer<'a> {
 
     /// `None` if the number is unknown.
     async fn count_deleted(&self, job: &Job) -> Result<Option<Deleted>, Error> {
+        if self.plan.is_switched && is_purged(job.partition.source.topic.as_str()) {
+            return Ok(Some(Deleted::default()));
+        }
         // For the route that is verified, its source has deleted them.
         if self.plan.is_opposite {
             return Ok(None);
@@ -197,6 +209,8 @@ impl<'a> Comparer<'a> {
         )
         .await?;
         let before = extent.source.start;
+        // One origin can have ended long ago, and Kafka Streams purges all that it has read.
+        let may_be_empty = partition.two_way.is_some() || is_purged(partition.source.topic.as_str());
         match times {
             (Some(source), Some(target)) if source < target && extent.may_lack.target => {
                 extent.source.start = self.source_times.get((job.partition.source.clone(), target)).await?;
@@ -204,13 +218,12 @@ impl<'a> Comparer<'a> {
             (Some(source), Some(target)) if source > target && extent.may_lack.source => {
                 extent.target.start = self.target_times.get((job.partition.target.clone(), source)).await?;
             }
-            // One origin can have ended long ago.
-            (None, _) if partition.two_way.is_some() && extent.may_lack.source => {
+            (None, _) if may_be_empty && extent.may_lack.source => {
                 extent.source.start = extent.source.end;
                 extent.target.start = extent.target.end;
                 return Ok(0);
             }
-            (Some(_), None) if partition.two_way.is_some() && extent.may_lack.target => {
+            (Some(_), None) if may_be_empty && extent.may_lack.target => {
                 extent.source.start = before.max(partition.copied_until.min(extent.source.end));
                 extent.target.start = extent.target.end;
             }

@@ -87,6 +87,7 @@ impl Job {
     pub fn report(&self, outcome: Outcome, plan: &Plan, report: &mut Report) -> Result<(), Failure> {
         let Self { partition, extent, .. } = self;
         let Outcome { deleted, lost, skipped, filtered, records, keys } = outcome;
+        report.partitions += 1;
         report.hidden_partitions += usize::from(extent.is_source_hidden || extent.is_target_hidden);
         report.deleted += deleted.map_or(0, |deleted| deleted.records);
         report.deleted_is_estimate |= deleted.is_none_or(|deleted| deleted.is_estimate);

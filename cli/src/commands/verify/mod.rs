@@ -7,13 +7,15 @@
 //!                  └─ compacted: the last record of each key ┘
 //! ```
 //!
-//! After a rolling switch, that runs once for each direction, with the records of one origin.
+//! After a rolling switch, that runs once for each direction, with the records of one origin. A switched topic is
+//! compared with the plan of its reverse route.
 //!
 //! It reads the clusters itself, with the client properties that the fleet has for them.
 
 mod blocked;
 mod compare;
 mod comparer;
+mod directions;
 mod feed;
 mod id_samples;
 mod job;
@@ -28,13 +30,13 @@ mod waves;
 
 use common::ids::{RouteName, TopicName};
 use jiff::Timestamp;
-use proto::v1::Assignment;
 
 use super::event;
 use crate::client::{Fleet, FleetArgs, coverage};
 use crate::output;
 use crate::output::failure::Failure;
-use plan::Plan;
+use directions::{Direction, Directions};
+use report::Report;
 use verifier::Verifier;
 
 /// Compare the records of a route's topics on both clusters
@@ -43,6 +45,7 @@ use verifier::Verifier;
 It runs while records are copied. This machine must reach both clusters, and have the files and variables that their \
 properties refer to. Compacted topics are compared by the last record of each key. With --offsets identical, \
 offsets are compared too. During and after a rolling switch, both directions are compared. \
+Topics that the reverse route has taken over are included. \
 Records that a filter has dropped, that other routes write to the same topic, \
 or that `route recover` has recovered or dismissed, are no difference.\n\n\
 The exit code is 1 if there are differences, if records cannot be read, or if none can be compared.")]
@@ -68,32 +71,40 @@ pub struct VerifyCommand {
 
 impl VerifyCommand {
     pub fn run(self) -> Result<(), Failure> {
-        let mut plan = None;
-        let mut opposites = Vec::new();
+        let mut directions = None;
         let mut denied = Vec::new();
         self.fleet.run(async |fleet| {
             denied = denied_topics(&fleet, &self.route, self.topic.as_ref()).await?;
-            let own = Plan::of(&fleet, &self.route, self.topic.as_ref()).await?;
-            opposites = own.opposites(&fleet).await?;
-            plan = Some(own);
+            directions = Some(Directions::of(&fleet, &self.route, self.topic.as_ref()).await?);
             Ok(())
         })?;
-        let plan = plan.expect("made above");
+        let Directions { own, reverse } = directions.expect("made above");
+        let format = own.plan.format;
         let since_ms = self.since.map(Timestamp::as_millisecond);
-        let mut report = Verifier::connect(&plan, since_ms, self.rate)?.run()?;
-        for mut opposite in opposites {
-            opposite.partitions.retain(|row| !report.left_out.contains_key(&row.target_topic));
-            if !opposite.partitions.is_empty() {
-                report.add_opposite(Verifier::connect(&opposite, since_ms, self.rate)?.run()?);
-            }
+        let mut report = verify(own, since_ms, self.rate)?;
+        for direction in reverse {
+            report.add_reverse(verify(direction, since_ms, self.rate)?);
         }
-        let is_left_out =
-            |row: &Assignment| row.partition.as_ref().is_some_and(|at| report.left_out.contains_key(&at.topic));
-        let is_nothing = !self.allow_empty
-            && (plan.partitions.iter().all(is_left_out) || report.equal == 0 && report.skipped + report.unpaired > 0);
+        let is_nothing =
+            !self.allow_empty && (report.partitions == 0 || report.equal == 0 && report.skipped + report.unpaired > 0);
         report.denied = denied;
-        report.print(plan.format, is_nothing)
+        report.print(format, is_nothing)
     }
+}
+
+fn verify(
+    Direction { plan, opposites }: Direction,
+    since_ms: Option<i64>,
+    rate: Option<usize>,
+) -> Result<Report, Failure> {
+    let mut report = Verifier::connect(&plan, since_ms, rate)?.run()?;
+    for mut opposite in opposites {
+        opposite.partitions.retain(|row| !report.left_out.contains_key(&row.target_topic));
+        if !opposite.partitions.is_empty() {
+            report.add_opposite(Verifier::connect(&opposite, since_ms, rate)?.run()?);
+        }
+    }
+    Ok(report)
 }
 
 /// The topics that the route names and cannot see. Prints the findings on its patterns.

@@ -6,6 +6,7 @@ use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::route_options::RouteOptions;
 use common::states::TopicState;
+use common::streams::is_purged;
 use kafka_core::transform::Provenance;
 use model::topology::Relation;
 use proto::v1::{
@@ -28,6 +29,10 @@ pub struct Plan {
     /// The group with the route's committed offsets. `None` if the route was removed.
     pub group: Option<String>,
     pub partitions: Vec<Assignment>,
+    /// All source topics of the route, also those that are not compared.
+    pub topics: BTreeSet<String>,
+    /// The switched topics that a reverse route compares instead, if it copies them.
+    pub handed_over: BTreeSet<String>,
     /// Topics that are copied from their first record on.
     pub complete: BTreeSet<String>,
     /// Source topics that were created again, or are copies without the first records. The target can have earlier ones.
@@ -92,20 +97,13 @@ impl Plan {
         let switched_topics = BTreeSet::from_iter(
             topics.iter().filter(|row| route.switched || row.switched).map(|row| row.topic.clone()),
         );
-        let chosen = topics.into_iter().filter(|row| topic.is_empty() || row.topic == topic);
+        let chosen = topics.iter().filter(|row| topic.is_empty() || row.topic == topic).cloned();
         let left_out = chosen.filter_map(|row| match row.switched {
-            true => Some((row.topic, "it was switched; verify its reverse route".to_owned())),
+            true => Some((row.topic, "it was switched, and no reverse route copies it".to_owned())),
             false => (row.partitions == 0 || row.source_recreated && row.state == TopicState::Waiting.name())
                 .then(|| (row.topic, row.reason.unwrap_or_default().text)),
         });
         let left_out = left_out.collect();
-        if partitions.is_empty() {
-            let what = if topic.is_empty() { "no topic".to_owned() } else { format!("no topic {topic}") };
-            return Err(Failure::new(
-                Exit::NotFound,
-                format!("route {name} copies {what}: see `replisome topic list`"),
-            ));
-        }
         let provenance =
             route.options.as_ref().is_some_and(|options| options.provenance_header()).then(|| Provenance {
                 source: source.name.clone(),
@@ -144,12 +142,19 @@ impl Plan {
                 two_way.insert(topic.topic.clone(), TwoWayTopic::new(topic, is_switched));
             }
         }
+        // After a switch of the whole route, only this plan finds copies that the target has deleted. But applications
+        // do not stop after a rolling switch, and Kafka Streams deletes those copies itself.
+        let is_in_use = |topic: &str| is_purged(topic) || !two_way.is_empty() && !two_way.contains_key(topic);
+        let handed_over = topics.iter().filter(|row| row.switched || route.switched && is_in_use(&row.topic));
+        let handed_over = handed_over.map(|row| row.topic.clone()).collect();
         Ok(Self {
             format: fleet.format,
             source,
             target,
             group: Some(route.group),
             partitions,
+            topics: topics.into_iter().map(|row| row.topic).collect(),
+            handed_over,
             complete,
             partial_copies,
             left_out,
@@ -182,7 +187,7 @@ impl Plan {
                 continue;
             };
             match Self::of(fleet, route, None).await {
-                // It has no partitions yet, so it has copied nothing.
+                // It was removed a moment ago.
                 Err(failure) if failure.exit == Exit::NotFound => {}
                 plan => plans.push(plan?.into_opposite(&rows)),
             }
@@ -230,6 +235,8 @@ impl Plan {
             target: self.source.clone(),
             group: None,
             partitions,
+            topics: two_way.keys().cloned().collect(),
+            handed_over: BTreeSet::new(),
             complete,
             partial_copies: BTreeSet::new(),
             left_out: BTreeMap::new(),
@@ -245,6 +252,11 @@ impl Plan {
             is_opposite: true,
             settled,
         }
+    }
+
+    pub fn retain_topics(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.partitions.retain(|row| is_kept(source_topic(row)));
+        self.left_out.retain(|topic, _| is_kept(topic));
     }
 
     /// Whether other routes write to the target of a source topic, or have done so.

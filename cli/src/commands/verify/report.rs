@@ -24,6 +24,9 @@ const NOTES_MAX: usize = 10;
 
 #[derive(Default, Serialize)]
 pub struct Report {
+    /// How many partitions were compared.
+    #[serde(skip)]
+    pub partitions: usize,
     /// How many records are equal on both sides.
     pub equal: u64,
     /// How many keys of compacted topics have the same value.
@@ -92,7 +95,7 @@ pub struct DifferenceRow {
     target_topic: String,
     #[serde(flatten)]
     difference: Difference,
-    /// Whether it concerns the copies at the source, which a rolling switch has made.
+    /// Whether it concerns the copies at the source, which a reverse route has made.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     at_source: bool,
     /// Only of compacted topics: for display, and exactly.
@@ -118,10 +121,31 @@ impl Report {
         self.differences.extend(rows);
     }
 
+    /// Adds the result for further topics, which a reverse route copies.
+    pub fn add_reverse(&mut self, mut reverse: Self) {
+        self.partitions += reverse.partitions;
+        self.equal_keys += reverse.equal_keys;
+        self.skipped += reverse.skipped;
+        self.dropped += reverse.dropped;
+        self.deleted += reverse.deleted;
+        self.deleted_is_estimate |= reverse.deleted_is_estimate;
+        self.unpaired += reverse.unpaired;
+        self.of_other_routes += reverse.of_other_routes;
+        self.unreadable += reverse.unreadable;
+        self.hidden_partitions += reverse.hidden_partitions;
+        self.filtered.append(&mut reverse.filtered);
+        self.left_out.append(&mut reverse.left_out);
+        self.schema_notes.append(&mut reverse.schema_notes);
+        self.add_opposite(reverse);
+    }
+
     /// Adds the result for the other direction of two-way topics.
     pub fn add_opposite(&mut self, opposite: Self) {
         self.equal += opposite.equal;
         self.bytes += opposite.bytes;
+        if self.lag == 0 {
+            self.is_switched = opposite.is_switched;
+        }
         self.lag += opposite.lag;
         self.stranded += opposite.stranded;
         self.recovered_topics.extend(opposite.recovered_topics);
@@ -329,7 +353,8 @@ impl Report {
                 output::note(format!("note: {} {text}", records(count, verbs)));
             }
         }
-        if self.differences.iter().any(|row| row.key.is_some() && row.difference.kind == Kind::Extra) {
+        if self.differences.iter().any(|row| row.key.is_some() && !row.at_source && row.difference.kind == Kind::Extra)
+        {
             output::note(
                 "note: to delete an extra key at the target, write a tombstone for it to its source partition",
             );
@@ -361,7 +386,7 @@ impl DifferenceRow {
     fn reversed(mut self) -> Self {
         std::mem::swap(&mut self.topic, &mut self.target_topic);
         std::mem::swap(&mut self.difference.source_offset, &mut self.difference.target_offset);
-        self.at_source = true;
+        self.at_source = !self.at_source;
         self
     }
 }

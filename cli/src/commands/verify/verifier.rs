@@ -14,6 +14,7 @@ use common::offsets::StartPosition;
 use common::reason::Side;
 use common::record_rules::RuleHistory;
 use common::route_options::Schemas;
+use common::streams::is_purged;
 use futures_util::future::join_all;
 use kafka_core::client::Clients;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
@@ -195,7 +196,9 @@ impl<'a> Verifier<'a> {
         let committed = self.committed.get(&source);
         let reported = assignment.next_offset.or(assignment.stored_offset);
         let copied_until = reported.or(committed.map(|committed| committed.position.next_offset.0));
-        let copies_all = self.plan.complete.contains(&id.topic) && !self.plan.is_reverse;
+        // An application that has been at the target has purged the copies before the first offset sync.
+        let may_have_returned = is_purged(&id.topic) && committed.is_some_and(|it| it.offset_syncs.is_some());
+        let copies_all = self.plan.complete.contains(&id.topic) && !self.plan.is_reverse && !may_have_returned;
         let provenance =
             self.plan.provenance.as_ref().map(|provenance| provenance.for_topic(&source.topic, &target.topic));
         let history = match committed.filter(|committed| committed.owner().is_some()) {

@@ -1,0 +1,84 @@
+//! Divides the topics of a route between it and the routes that have taken some over. Only the route that copies a topic
+//! knows how far it has come, and so can tell new records from differences.
+
+use std::collections::BTreeSet;
+
+use common::ids::{RouteName, TopicName};
+use proto::v1::{Route, Topic};
+
+use super::plan::Plan;
+use crate::client::{self, Fleet};
+use crate::output::failure::{Exit, Failure};
+
+pub struct Directions {
+    pub own: Direction,
+    /// Their source is the target of the verified route.
+    pub reverse: Vec<Direction>,
+}
+
+/// The topics that one route copies.
+pub struct Direction {
+    pub plan: Plan,
+    /// See `Plan::opposites`.
+    pub opposites: Vec<Plan>,
+}
+
+impl Directions {
+    pub async fn of(fleet: &Fleet, name: &RouteName, only: Option<&TopicName>) -> Result<Self, Failure> {
+        let mut own = Plan::of(fleet, name, only).await?;
+        let routes = client::routes(fleet).await?;
+        let mut reverse = Vec::new();
+        for partner in partners(&routes, name.as_str()) {
+            let mut topics = client::topics(fleet, &partner.name).await?;
+            topics.retain(|topic| {
+                only.is_none_or(|only| only.as_str() == topic.target_topic)
+                    && is_taken_over(&own, topic, partner.way_back_of == name.as_str())
+            });
+            if topics.is_empty() {
+                continue;
+            }
+            let sources = BTreeSet::from_iter(topics.iter().map(|topic| topic.topic.as_str()));
+            let targets = BTreeSet::from_iter(topics.iter().map(|topic| topic.target_topic.as_str()));
+            let partner: RouteName = partner.name.parse().map_err(Failure::failed)?;
+            let mut plan = Plan::of(fleet, &partner, None).await?;
+            plan.retain_topics(|topic| sources.contains(topic));
+            own.retain_topics(|topic| !targets.contains(topic));
+            reverse.push(Direction::of(fleet, plan).await?);
+        }
+        if own.partitions.is_empty() && reverse.is_empty() {
+            let what = only.map_or("no topic".to_owned(), |topic| format!("no topic {topic}"));
+            let text = format!("route {name} copies {what}: see `replisome topic list`");
+            return Err(Failure::new(Exit::NotFound, text));
+        }
+        Ok(Self { own: Direction::of(fleet, own).await?, reverse })
+    }
+}
+
+impl Direction {
+    async fn of(fleet: &Fleet, plan: Plan) -> Result<Self, Failure> {
+        Ok(Self { opposites: plan.opposites(fleet).await?, plan })
+    }
+}
+
+/// The unswitched routes that a switch has paired with this one.
+fn partners<'a>(routes: &'a [Route], name: &str) -> Vec<&'a Route> {
+    let Some(own) = routes.iter().find(|route| route.name == name) else { return Vec::new() };
+    let is_partner = |other: &&Route| {
+        (other.way_back_of == own.name || own.way_back_of == other.name)
+            && (&other.source, &other.target) == (&own.target, &own.source)
+            && !other.switched
+    };
+    routes.iter().filter(is_partner).collect()
+}
+
+/// Whether a topic of a partner is compared in the partner's direction.
+fn is_taken_over(own: &Plan, topic: &Topic, is_of_reverse_route: bool) -> bool {
+    if topic.switched {
+        false
+    } else if own.topics.contains(&topic.target_topic) {
+        topic.partitions > 0 && own.handed_over.contains(&topic.target_topic)
+    } else {
+        // It was created at the target. Further topics of a forward route have never been those of its reverse route.
+        is_of_reverse_route
+    }
+}
