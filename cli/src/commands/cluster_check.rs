@@ -9,7 +9,7 @@ use common::config::ClusterConfig;
 use common::ids::{ClusterName, SCRATCH_TOPIC, TopicName};
 use controller::operations::{REGISTRY_FINDING, check_cluster};
 use jiff::SignedDuration;
-use kafka_core::check::conclusions::AT_LEAST_ONCE;
+use kafka_core::check::conclusions::{AT_LEAST_ONCE, GROUPS};
 use kafka_core::check::findings::{Outcome, Probe};
 use kafka_core::client::Clients;
 use kafka_core::engines::producer_state_retention;
@@ -188,7 +188,12 @@ impl Report {
         if self.findings.iter().any(|row| row.name == REGISTRY_FINDING && row.is(Outcome::No)) {
             return Some(Failure::failed("the schema registry cannot be used, so routes cannot have --schemas"));
         }
-        let unknown = Vec::from_iter(features().filter(|row| row.is(Outcome::Unknown)).map(|row| row.name.as_str()));
+        let mut unknown =
+            Vec::from_iter(features().filter(|row| row.is(Outcome::Unknown)).map(|row| row.name.as_str()));
+        if self.findings.iter().any(|row| row.name == Probe::CommitOffsets.name() && row.is(Outcome::No)) {
+            // The permission for the scratch group is optional, and another attempt would show no more.
+            unknown.retain(|name| *name != GROUPS.name);
+        }
         let text = format!("it is not known whether these hold: {}", unknown.join(", "));
         (!unknown.is_empty()).then(|| Failure::new(Exit::Unknown, text))
     }

@@ -76,6 +76,18 @@ fn missing_permissions_and_a_topic_that_is_left_are_named_and_only_the_leader_ne
     );
     assert!(checked.json()["producer_expiry_ms"].is_null(), "{checked}");
 
+    let grant = |flags: &str| {
+        let all = format!("--add --allow-principal User:check --resource-pattern-type prefixed {flags}");
+        acls(cluster.bootstrap(), &Vec::from_iter(all.split(' ')));
+    };
+    grant("--operation All --topic check-");
+    let report = fleet.json(&["cluster", "check", "east", "--topic-prefix", "check-"]).to_string();
+    for text in ["ACLs deny the scratch group", "optional DescribeConfigs", "has inherited max.message.bytes="] {
+        assert!(report.contains(text), "{text}: {report}");
+    }
+    grant("--operation Read --group replisome.");
+    assert_lacks(&fleet.json(&["cluster", "check", "east", "--topic-prefix", "check-"]), &["offsets-identical"]);
+
     fleet.cli(&["cluster", "check", "north"]).expect(3, &["there is no cluster north"]);
     fleet.cli(&["cluster", "check"]).expect(2, &["no cluster given"]);
     fleet.cli(&["cluster", "check", "east", "--topic-prefix", "a b"]).expect(2, &["--topic-prefix"]);

@@ -7,6 +7,7 @@ use replisome_tests::engine::Engine;
 use replisome_tests::fleet::Fleet;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::mirror::Mirror;
+use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{load, wait, with_both_engines};
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -29,17 +30,23 @@ fn a_mirror_warns_of_another_producer_while_it_has_nothing_to_copy(engine: Engin
 fn the_status_names_each_route_with_another_producer_until_its_topic_is_copied_anew() {
     let ((source, target), fleet) = (shared(), Fleet::start(1, 1));
     let names = ["two-writers-a", "two-writers-b"];
-    for name in names {
-        Admin::new(source.bootstrap()).create_topic(name, 1, &[]);
+    for (name, policy) in names.into_iter().zip(["delete", "compact"]) {
+        Admin::new(source.bootstrap()).create_topic(name, 1, &[("cleanup.policy", policy)]);
         load::fill(source.bootstrap(), name, 1, 10, 10);
         fleet.add_route(name, source, target, &["--include", name]);
     }
     fleet.wait_until_caught_up(source.bootstrap(), &names);
+    // A read-only schema registry writes this at its start.
+    let noop = NewRecord { value: None, ..NewRecord::new(0, r#"{"keytype":"NOOP","magic":0}"#, "") };
+    Producer::new(target.bootstrap()).send_all(names[1], &[noop]);
     names.iter().for_each(|name| load::fill(target.bootstrap(), name, 1, 1, 10));
     wait::until_true("each route has its command", DEADLINE, || {
         let status = fleet.cli(&["status"]).stdout;
         names.iter().all(|name| status.contains(&format!("replisome verify --route {name}")))
     });
+    let status = fleet.json(&["status"]).to_string();
+    assert!(status.contains("has written 1 record to target topic two-writers-b"), "{status}");
+    assert_eq!(names.map(|name| status.contains(&format!("switch {name} --rolling"))), [true, false], "{status}");
 
     let [repaired, other] = names;
     Admin::new(target.bootstrap()).delete_topic(repaired);

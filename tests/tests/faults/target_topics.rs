@@ -154,6 +154,9 @@ fn acls_are_copied_and_withdrawn_on_request(fleet: &mut Fleet, source: &KafkaClu
         "lacks user app with SCRAM-SHA-512",
     ];
     assert_eq!(findings(fleet, &[&["acl", "--include", "acl-.*"], &CLUSTERS[..]].concat())[1..], lacking);
+    let copying = [&["acl", "--include", "acl-.*", "--acls", "on", "--groups", "readers-.*"], &CLUSTERS[..]].concat();
+    assert_eq!(findings(fleet, &copying), lacking[2..]);
+    assert!(plan(fleet, &copying).concat().contains("the route itself adds 3 more"));
 
     add_route(fleet, "acl", &["--acls", "on", "--rename", "west.{topic}", "--groups", "readers-.*"]);
     wait_for_event(fleet, "3 ACLs were added");

@@ -2,16 +2,19 @@
 //! no I/O.
 //!
 //! Records of other producers in a target partition are reported to the user, but their markers must not be. For
-//! example, after a failover the old source aborts a transaction that was left open.
+//! example, after a failover the old source aborts a transaction that was left open. The no-op record of a schema registry
+//! counts as a marker too.
 
 use common::offset_syncs::is_computed;
-use kafka_core::batch::Batch;
+use kafka_core::batch::{Batch, Damaged};
 use kafka_core::client::batches::{Fetched, RequestId};
 
 use crate::lane::foreign_writes::UnexplainedRange;
 
 /// Offsets that are still unread after this many fetches count as records.
 const FETCHES_MAX: u32 = 64;
+/// Confluent's Schema Registry finds the end of its topic by writing this key without a value, even if it is read-only.
+const REGISTRY_NOOP_KEY: &[u8] = br#"{"keytype":"NOOP","magic":0}"#;
 
 #[derive(Debug)]
 pub(super) struct ForeignMarkers {
@@ -52,11 +55,23 @@ impl ForeignMarkers {
             // Replisome itself pads offset gaps with markers, under producer ids that it computes.
             let is_gap_filler = is_computed(header.producer) && batch.is_marker_at_intended_offset();
             if header.next_offset() > offsets.start && header.producer != own_producer_id && !is_gap_filler {
-                self.marker_count += u64::from(header.is_control());
+                self.marker_count += u64::from(header.is_control() || is_registry_noop(&batch));
                 *count = count.saturating_sub(header.records.unsigned_abs().into());
             }
             offsets.start = offsets.start.max(header.next_offset());
         }
         (offsets.start >= offsets.end || *count == 0 || self.fetch_count == FETCHES_MAX).then_some(self.marker_count)
     }
+}
+
+fn is_registry_noop(batch: &Batch) -> bool {
+    if batch.header.records != 1 {
+        return false;
+    }
+    let mut is_noop = false;
+    let decoded = batch.each_record::<Damaged>(|raw| {
+        is_noop = raw.read(|record| record.key == Some(REGISTRY_NOOP_KEY) && record.value.is_none()).unwrap_or(false);
+        Ok(())
+    });
+    decoded.is_ok() && is_noop
 }

@@ -7,6 +7,7 @@ pub(crate) mod page;
 pub(crate) mod parse;
 pub(crate) mod reachability;
 pub(crate) mod releases;
+pub(crate) mod rolling;
 pub(crate) mod switches;
 
 use std::sync::Arc;

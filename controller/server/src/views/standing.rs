@@ -8,8 +8,9 @@ use common::plural::counted;
 use leader::LeaderHandle;
 use leader::observed::incidents::{Kind, Subject};
 use model::condition::{Code, Condition};
-use model::switch::rolling::unsupported;
 use model::table::State;
+
+use crate::base::rolling::can_roll;
 
 /// The conditions of all routes. Those of single topics are not merged.
 pub struct Standing {
@@ -82,14 +83,11 @@ fn advice_on_moves(state: &State, name: &RouteName, topic: &TopicName) -> String
     if settings.groups.is_some() {
         advice += ", so their groups stay before them at the target, and repeat the later copies after a move";
     }
-    let switch = command!("replisome route switch {} --rolling", name);
-    match state.rolling_of(name) {
-        None if unsupported(settings).is_none() => advice += &format!("; to let producers move one by one: {switch}"),
-        Some((forward, rolling)) if forward == name && !rolling.is_whole => {
-            advice += &format!("; to let its producers move one by one: {}", switch.with("--topic", [topic]));
-        }
-        Some(_) => advice += "; the rolling switch does not include this topic",
-        None => {}
+    if can_roll(state, name, topic) {
+        let switch = command!("replisome route switch {} --rolling --topic {}", name, topic);
+        advice += &format!("; to let its producers move one by one: {switch}");
+    } else if state.rolling_of(name).is_some() {
+        advice += "; the rolling switch does not include this topic";
     }
     advice
 }

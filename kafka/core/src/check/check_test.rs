@@ -3,7 +3,7 @@ use std::sync::atomic::AtomicBool;
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{ClusterName, TopicName};
 
-use super::conclusions::{EXACTLY_ONCE, FEATURES, delivery};
+use super::conclusions::{EXACTLY_ONCE, FEATURES, GROUPS, delivery};
 use super::findings::{Finding, Findings, Outcome, Probe};
 use crate::client::Clients;
 use crate::client::source::SourceBounds;
@@ -53,4 +53,13 @@ fn only_a_scratch_topic_is_used_and_no_route_copies_it() {
         assert_eq!(cluster.topic_id(topic), Some(id));
     }
     assert!(TopicName::new(TOPIC).unwrap().is_internal());
+}
+
+#[test]
+fn a_denied_scratch_group_does_not_rule_out_groups() {
+    let cluster = FakeCluster::new("c");
+    for (denied, expected) in [(TOPIC.to_owned(), Outcome::Yes), (format!("replisome.{TOPIC}"), Outcome::Unknown)] {
+        cluster.set_group_denied(&denied, true);
+        assert_eq!(GROUPS.conclude(&check(&cluster, TOPIC, false).unwrap()).outcome, expected, "{denied}");
+    }
 }

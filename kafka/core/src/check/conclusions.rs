@@ -26,6 +26,12 @@ pub(crate) const EXACTLY_ONCE: Feature = Feature {
     otherwise: "records can arrive twice after a failure",
 };
 
+pub const GROUPS: Feature = Feature {
+    name: "groups",
+    needs: &[Batches, Read, IdsAccepted, CommitOffsets],
+    otherwise: "--groups does not work",
+};
+
 pub const FEATURES: &[Feature] = &[
     AT_LEAST_ONCE,
     EXACTLY_ONCE,
@@ -46,11 +52,7 @@ pub const FEATURES: &[Feature] = &[
         needs: &[Batches, Read, IdsAccepted, IdsReturned, RepeatDropped, Markers, DeleteRecords],
         otherwise: "use --offsets translated",
     },
-    Feature {
-        name: "groups",
-        needs: &[Batches, Read, IdsAccepted, CommitOffsets],
-        otherwise: "--groups does not work, unless ACLs allow other groups than the scratch topic's name",
-    },
+    GROUPS,
     Feature {
         name: "manage-topics",
         needs: &[CreateTopic, DescribeConfigs, AlterConfigs, AddPartitions],
@@ -63,13 +65,18 @@ impl Feature {
     /// A feature is available if all probes that it needs have succeeded. One failed probe rules it out, even if others
     /// are unknown.
     pub fn conclude(&self, findings: &Findings) -> Finding {
-        let outcome_of = |probe: &Probe| findings.get(*probe).outcome;
+        let is_untested = |probe: &Probe| *probe == CommitOffsets && findings.is_group_denied;
+        let outcome_of =
+            |probe: &Probe| if is_untested(probe) { Outcome::Unknown } else { findings.get(*probe).outcome };
         let worst = self.needs.iter().map(outcome_of).min().unwrap_or(Outcome::Unknown);
         let causes = self.needs.iter().filter(|probe| outcome_of(probe) == worst).map(|probe| probe.name());
         let causes = Vec::from_iter(causes).join(", ");
         match worst {
             Outcome::Yes => Finding::yes(),
             Outcome::No => Finding::no(format!("needs {causes}; {}", self.otherwise)),
+            Outcome::Unknown if self.needs.iter().any(is_untested) => Finding::unknown(format!(
+                "needs {causes}; ACLs deny the scratch group, but --groups needs Read only on the groups that it selects"
+            )),
             Outcome::Unknown => Finding::unknown(format!("needs {causes}")),
         }
     }

@@ -57,6 +57,8 @@ pub struct Findings {
     pub producer_expiry: Option<Duration>,
     /// Whether the scratch topic may still exist.
     pub is_topic_left: bool,
+    /// Whether ACLs deny the scratch group, which says nothing about the groups of applications.
+    pub(super) is_group_denied: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,7 +1,5 @@
 //! The probes for what hosted services limit or hide.
 
-use std::collections::BTreeMap;
-
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 
@@ -28,19 +26,27 @@ pub(super) fn accepts_configs(admin: &dyn ClusterAdmin, topic: &NewTopic) -> Res
     }
 }
 
-/// Whether the brokers show their defaults for topics. Names the hidden ones, with the values that a topic inherits.
+/// Whether the brokers show their defaults for topics. If not, names the values that the scratch topic inherits.
 pub(super) fn shows_defaults(admin: &dyn ClusterAdmin, topic: &TopicConfigs) -> Result<Finding, Error> {
     let shown = match admin.topic_defaults() {
-        Ok(shown) => shown,
         Err(error) if error.kind == ErrorKind::Unreachable => return Err(error),
-        Err(_) => BTreeMap::new(),
+        shown => shown,
     };
-    let with_value = |key: &str| {
-        let inherited = topic.0.get(key).filter(|config| !config.is_override).and_then(|config| config.value.as_ref());
-        inherited.map_or(key.to_owned(), |value| format!("{key}={value}"))
+    let is_shown = |key: &str| shown.as_ref().is_ok_and(|shown| shown.contains_key(key));
+    let hidden = Vec::from_iter(RETENTION_CONFIGS.into_iter().filter(|key| !is_shown(key)));
+    let with_value = |key: &&str| {
+        let config = topic.0.get(*key).filter(|config| !config.is_override)?;
+        Some(format!("{key}={}", config.value.as_ref()?))
     };
-    let hidden = Vec::from_iter(RETENTION_CONFIGS.into_iter().filter(|key| !shown.contains_key(*key)).map(with_value));
-    Ok(Finding::yes_if(hidden.is_empty(), &format!("the brokers hide these defaults: {}", hidden.join(", "))))
+    let inherited = Vec::from_iter(hidden.iter().filter_map(with_value));
+    let mut detail = "routes see some defaults only after they have created a topic".to_owned();
+    if shown.is_err_and(|error| error.kind == ErrorKind::ClusterDenied) {
+        detail += ", because the user lacks the optional DescribeConfigs on the cluster";
+    }
+    if !inherited.is_empty() {
+        detail += &format!("; the scratch topic has inherited {}", inherited.join(", "));
+    }
+    Ok(Finding::yes_if(hidden.is_empty(), &detail))
 }
 
 /// Whether a record with an old timestamp is accepted, and keeps it.
@@ -53,9 +59,12 @@ pub(super) fn keeps_timestamp(scratch: &mut Scratch<'_>, old: &Batch) -> Result<
     Ok(Finding::yes_if(copy.header.max_timestamp == old.header.max_timestamp, "the cluster replaces the timestamp"))
 }
 
-/// Whether commits keep as much metadata as with Apache Kafka. The group has the name of the topic.
-pub(super) fn keeps_metadata(admin: &dyn ClusterAdmin, partition: &TopicPartition) -> Result<Finding, Error> {
-    let group = partition.topic.as_str();
+/// Whether commits keep as much metadata as with Apache Kafka.
+pub(super) fn keeps_metadata(
+    admin: &dyn ClusterAdmin,
+    group: &str,
+    partition: &TopicPartition,
+) -> Result<Finding, Error> {
     let keeps = |bytes: usize| -> Result<bool, Error> {
         let offset = GroupOffset { next_offset: NextOffset::ZERO, leader_epoch: None, metadata: "m".repeat(bytes) };
         match admin.set_offsets_of_groups(&[(group.to_owned(), vec![(partition.clone(), offset.clone())])])?.remove(0) {

@@ -4,7 +4,7 @@
 //!   probe ── requests to a scratch topic ──> findings ── conclusions ──> the guarantees and options that hold
 //! ```
 //!
-//! It changes nothing but that topic and a group of the same name, and removes both. A request without a response gives
+//! It changes nothing but that topic and a group named after it, and removes both. A request without a response gives
 //! the outcome `Unknown`, and so does everything that depends on it.
 
 #[cfg(test)]

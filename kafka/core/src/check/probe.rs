@@ -175,14 +175,26 @@ impl Check<'_> {
         if acls == Some(None) {
             findings.set(Probe::DescribeAcls, Finding::no("the cluster has no authorizer"));
         }
+        self.group_offsets();
+    }
+
+    fn group_offsets(&mut self) {
+        let Self { admin, scratch, partition, findings, .. } = self;
         let offsets = [(TopicPartition::clone(partition), NextOffset::ZERO)];
-        let committed = scratch.retry(|_| admin.set_group_offsets(topic.as_str(), &offsets));
-        let is_committed = findings.note(Probe::CommitOffsets, committed).is_some();
-        if is_committed {
-            let kept = scratch.retry(|_| limits::keeps_metadata(*admin, partition));
-            findings.set(Probe::OffsetMetadata, kept.unwrap_or_else(Finding::unknown));
-            // If that is denied, the group loses its only offset with the topic, and the brokers remove it.
-            let _ = admin.delete_group(topic.as_str());
+        // An account that also serves routes from this cluster may use the second name.
+        for group in [partition.topic.to_string(), format!("replisome.{}", partition.topic)] {
+            let committed = scratch.retry(|_| admin.set_group_offsets(&group, &offsets));
+            findings.is_group_denied = committed.as_ref().is_err_and(|error| error.kind == ErrorKind::GroupDenied);
+            let is_committed = findings.note(Probe::CommitOffsets, committed).is_some();
+            if is_committed {
+                let kept = scratch.retry(|_| limits::keeps_metadata(*admin, &group, partition));
+                findings.set(Probe::OffsetMetadata, kept.unwrap_or_else(Finding::unknown));
+                // If that is denied, the group loses its only offset with the topic, and the brokers remove it.
+                let _ = admin.delete_group(&group);
+            }
+            if !findings.is_group_denied {
+                return;
+            }
         }
     }
 

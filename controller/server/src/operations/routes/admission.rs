@@ -5,9 +5,9 @@ use std::time::Duration;
 use common::command;
 use common::ids::RouteName;
 use leader::Checker;
-use leader::routes::topics::acls::{Access, compare};
+use leader::routes::topics::acls::{Access, forecast};
 use leader::routes::topics::preview::{Planned, preview};
-use model::condition::{Code, Condition, ConditionState, Note, merge_topics};
+use model::condition::{ConditionState, Note, merge_topics};
 use model::table::Command;
 use tokio::time::timeout;
 
@@ -34,8 +34,7 @@ pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Ve
         let plan = command!("replisome route plan {}", route);
         return vec![Note::from(format!("the target is not compared with the source yet; to do that: {plan}"))];
     };
-    conditions.extend(compare(&settings, &topics, &access));
-    let is_mended_by_route = |condition: &Condition| settings.options.acls && condition.code == Code::AclsMissing;
-    conditions.retain(|condition| condition.state == ConditionState::Failed && !is_mended_by_route(condition));
+    conditions.extend(forecast(&settings, &topics, &access));
+    conditions.retain(|condition| condition.state == ConditionState::Failed);
     merge_topics(conditions).iter().map(Note::from).collect()
 }

@@ -6,7 +6,7 @@ use leader::base::errors::RequestError;
 use leader::clusters::probes::TIMEOUT;
 use leader::routes::filters::Sampler;
 use leader::routes::filters::admission::try_filter;
-use leader::routes::topics::acls::{Access, compare};
+use leader::routes::topics::acls::{self, Access};
 use leader::routes::topics::change::Change;
 use leader::routes::topics::existing_copies;
 use leader::routes::topics::markers::Markers;
@@ -84,6 +84,8 @@ pub async fn plan(server: &Server, request: v1::PlanRouteRequest) -> Result<v1::
     changes.extend(trial.summary);
     conditions.extend(trial.conditions);
     conditions.extend(of_schemas);
+    let fails_to_add_acls = earlier.iter().any(|condition| condition.code == Code::AclsNotSynced);
+    let compare = if fails_to_add_acls { acls::compare } else { acls::forecast };
     conditions.extend(compare(&settings, &topics, &access));
     let mut conditions = refresh(earlier, conditions);
     stalls.retain(|stall| topics.contains_key(&stall.topic) && (is_unchanged || !stall.reason.heals()));

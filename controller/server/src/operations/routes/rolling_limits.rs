@@ -15,6 +15,7 @@ use model::table::State;
 use model::topology::Topology;
 
 use crate::base::Server;
+use crate::base::rolling::can_roll;
 
 /// So many topics identify a cluster, although some may have been deleted.
 const TOPICS_MAX: usize = 20;
@@ -46,7 +47,7 @@ pub fn check_added_topic(state: &State, route: &RouteName, topic: &TopicName) ->
         writer.route,
         switch()
     );
-    if state.routes()[route].rolling.is_none() {
+    if can_roll(state, &writer.route, &writer.source.topic) {
         text += &format!("; to copy in both directions: {}", switch().and("--rolling"));
     }
     Err(RequestError::Conflict(text))

@@ -69,6 +69,30 @@ impl Access {
 pub fn compare(
     settings: &RouteSettings,
     topics: &BTreeMap<TopicName, TopicName>,
+    access: &BySide<Access>,
+) -> Vec<Condition> {
+    compare_at(Moment::Now, settings, topics, access)
+}
+
+/// Like `compare`, for a plan: an ACL that the route adds is not missing.
+pub fn forecast(
+    settings: &RouteSettings,
+    topics: &BTreeMap<TopicName, TopicName>,
+    access: &BySide<Access>,
+) -> Vec<Condition> {
+    compare_at(Moment::AfterCopy, settings, topics, access)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Moment {
+    Now,
+    AfterCopy,
+}
+
+fn compare_at(
+    moment: Moment,
+    settings: &RouteSettings,
+    topics: &BTreeMap<TopicName, TopicName>,
     BySide { source, target }: &BySide<Access>,
 ) -> Vec<Condition> {
     let none = BTreeSet::new();
@@ -76,7 +100,7 @@ pub fn compare(
     // Without the ACLs or the groups, more users count as needed, and the permissions are unknown.
     let names = Names::new(settings, topics.iter(), source.groups.as_deref().unwrap_or_default(), acls);
     vec![
-        lacking(settings, &names, source, target).unwrap_or_else(|why| {
+        lacking(moment, settings, &names, source, target).unwrap_or_else(|why| {
             Condition::unknown(Code::AclsMissing, format_args!("the target may lack permissions: {why}"))
         }),
         withdrawn(&names, source, target).unwrap_or_else(|why| {
@@ -91,7 +115,13 @@ pub fn compare(
     ]
 }
 
-fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Access) -> Result<Condition, String> {
+fn lacking(
+    moment: Moment,
+    settings: &RouteSettings,
+    names: &Names,
+    source: &Access,
+    target: &Access,
+) -> Result<Condition, String> {
     let code = Code::AclsMissing;
     let from = &source.cluster.name;
     let to = &target.cluster.name;
@@ -111,15 +141,23 @@ fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Ac
         return Ok(Condition::ok(code, summary));
     }
     let copied = if settings.options.acls && settings.way_back_of.is_none() { translated } else { BTreeMap::new() };
-    let finding =
-        |acl: Acl| if copied.contains_key(&acl) { format!("{acl} (the route adds it)") } else { acl.to_string() };
-    let findings: Vec<String> = names.lacking(here, there).into_keys().map(finding).collect();
+    let (pending, manual): (Vec<Acl>, Vec<Acl>) =
+        names.lacking(here, there).into_keys().partition(|acl| copied.contains_key(acl));
+    let mut findings = Vec::from_iter(manual.iter().map(Acl::to_string));
+    if moment == Moment::Now {
+        findings.extend(pending.iter().map(|acl| format!("{acl} (the route adds it)")));
+    }
     if findings.is_empty() {
         return Ok(Condition::ok(code, format_args!("cluster {to} has the ACLs of the applications")));
     }
     let summary =
         format!("cluster {to} lacks {} that applications have at cluster {from}", counted(findings.len(), "ACL"));
-    let remedy = "add them with kafka-acls; --acls on copies only those of the route's topics and groups";
+    let remedy = match (moment, pending.len()) {
+        (_, 0) => "add them with kafka-acls; --acls on copies only those of the route's topics and groups".to_owned(),
+        (Moment::AfterCopy, count) => format!("add them with kafka-acls; the route itself adds {count} more"),
+        (Moment::Now, _) if manual.is_empty() => "wait until the route has added them".to_owned(),
+        (Moment::Now, count) => format!("the route adds {count} of them; add the others with kafka-acls"),
+    };
     Ok(Condition::failed(code, summary, remedy).about(findings))
 }
 

@@ -29,7 +29,7 @@ use super::view::RouteView;
 use crate::clusters::Cluster;
 use permissions::{Index, Names, is_for_fleet};
 
-pub use check::{Access, compare};
+pub use check::{Access, compare, forecast};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How many ACLs one inspection adds, and how many it removes. Kafka's controller accepts 10,000 changes at a time.
