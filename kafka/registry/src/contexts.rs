@@ -25,6 +25,8 @@ pub(super) struct ContextCheck<'a> {
     pub at_target: &'a SubjectList,
     /// The names `TOPIC-key` and `TOPIC-value` of the fields that have an alias or an association at the source.
     pub linked: &'a BTreeSet<String>,
+    /// Whether no copies show yet which topics use the subject of another topic, as a dead letter queue does.
+    pub is_plan: bool,
 }
 
 /// A subject in another context than the route's.
@@ -40,10 +42,12 @@ impl ContextCheck<'_> {
         let contexts = Contexts::parse(&self.options.schema_context).unwrap_or_default();
         let has_shared_subjects =
             !self.options.subjects.is_empty() || self.at_source.names.iter().any(|subject| topic_of(subject).is_none());
+        let may_use_any_subject = self.is_plan && contexts.target.is_some() && !self.at_source.names.is_empty();
         let mut findings = Vec::new();
         for pair in topics {
             let topic = &pair.source;
             let may_have_schemas = has_shared_subjects
+                || may_use_any_subject
                 || self.schema_topics.matches(topic.as_str())
                 || self.at_source.has_subject(topic, Field::Value);
             let at_source = [Field::Value, Field::Key].map(|field| self.check_source(topic, field, &contexts));
@@ -178,6 +182,7 @@ mod tests {
             at_source: &list(at_source),
             at_target: &list(at_target),
             linked: &BTreeSet::new(),
+            is_plan: false,
         };
         let topics = TopicPair { source: "pay".parse().unwrap(), target: "pay".parse().unwrap() };
         check.findings(&BTreeSet::from([topics])).pop().map(|(_, finding)| finding)

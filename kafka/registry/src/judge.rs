@@ -15,6 +15,7 @@ use common::reason::Side;
 use common::route_options::Schemas;
 use kafka_core::client::schemas::TopicPair;
 use kafka_core::error::{Error, ErrorKind};
+use kafka_core::schema_names::is_key_or_value;
 use kafka_core::transform::{Field, FoundId, KEPT_KEY_ID_MAX, SchemaId, is_schemaless};
 
 use crate::canonical::Canonical;
@@ -313,10 +314,26 @@ impl Judge {
         self.check_limits(0)?;
         let found = self.registry(side).schema(id, Some(&self.subject(side)))?;
         // In a named context, consumers of a topic without a subject must be given its name strategy.
-        if found.is_none() && !self.registries.options.schema_context.is_empty() && !self.detect_subject()? {
+        if found.is_none()
+            && !self.registries.options.schema_context.is_empty()
+            && !self.detect_subject()?
+            && !(side == Side::Target && self.detect_other_topic(id)?)
+        {
             return self.registry(side).schema(id, None);
         }
         Ok(found)
+    }
+
+    /// Whether the target has the id only in subjects of other topics, which no name strategy leads to. The consumers
+    /// have needed none in the default context of the source.
+    fn detect_other_topic(&self, id: SchemaId) -> Result<bool, Error> {
+        let Registries { source, target, .. } = &*self.registries;
+        let SchemaId::Number(number) = id else { return Ok(false) };
+        if !source.context_prefix.is_empty() {
+            return Ok(false);
+        }
+        let subjects = target.subjects_with(number)?;
+        Ok(!subjects.is_empty() && subjects.iter().all(|subject| is_key_or_value(subject)))
     }
 
     /// With its references. `None` if the target lacks one of them.

@@ -81,7 +81,7 @@ pub struct Pass<'a> {
     pub registries: &'a Registries,
     pub scope: &'a Scope,
     pub previous: &'a Report,
-    /// Whether it reads all subjects in full.
+    /// Whether it reads all subjects in full, as for a plan.
     pub is_full: bool,
     /// Asked before each subject and each write.
     pub is_cancelled: &'a (dyn Fn() -> bool + Sync),
@@ -232,7 +232,14 @@ impl<'a> Pass<'a> {
         let linked = &self.linked_names(report);
         report.ambiguous_topics = self.ambiguous_topics(&at_source, linked);
         let schema_topics = &self.registries.schema_topics;
-        let contexts = ContextCheck { options, schema_topics, at_source: &at_source, at_target: &at_target, linked };
+        let contexts = ContextCheck {
+            options,
+            schema_topics,
+            at_source: &at_source,
+            at_target: &at_target,
+            linked,
+            is_plan: self.is_full,
+        };
         report.topic_findings = contexts.findings(&self.scope.topics);
         if let Some(error) = outage.into_inner() {
             return Err(error);

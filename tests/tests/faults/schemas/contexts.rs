@@ -82,6 +82,20 @@ fn contexts_of_the_target_that_mislead_consumers_are_reported() {
     setup.wait_for_output(&[&plan[..], &["--schemas", "check"]].concat(), &["means another schema"]);
 }
 
+#[test]
+fn dead_letters_that_consumers_cannot_decode_in_a_context_stop_the_switch() {
+    let setup = Setup::start("schemas-undeliverable");
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    let id = west.registry.register("payments-value", &avro("Payment"));
+    west.send(topic, &records(0, &[id]));
+    setup.try_add_route("copy", &["--schema-context", ".west"]).expect(0, &["has no subject"]);
+    setup.wait_until_copied();
+    assert_eq!(east.registry.in_context(".west").schema_as_consumer(subject, id), Err(40403));
+    fleet.cli(&["verify", "--route", topic]).expect(1, &[]);
+    wait::until_true("status has the problem", TIMEOUT, || has_problem(fleet, "wrong-schema-ids"));
+    fleet.cli(&["route", "switch", topic]).expect(4, &["the subject of another one", "missing-schemas"]);
+}
+
 /// Writes a record whose schema is in a context. The default context has another schema under the same id.
 fn send_payment(Setup { topic, subject, west, .. }: &Setup) {
     let id = west.registry.register(&format!(":.team:{subject}"), &avro("Payment"));

@@ -155,7 +155,7 @@ fn a_topic_has_schemas_by_an_alias_by_a_record_name_or_by_the_flag() {
     assert_eq!(sites.worker(&selecting).copy(&of_topic), Ok(with_value(6)));
 
     let sale = with_value(sites.west.register("shop.Sale", &avro("Sale")));
-    let reason = sites.worker(&selecting).copy(&sale).unwrap_err();
+    let reason = sites.worker(&mode(Schemas::Translate)).copy(&sale).unwrap_err();
     assert!(reason.contains("--schema-topics") && reason.contains("--schemaless-topics"), "{reason}");
     let naming = RouteOptions { schema_topics: vec![TOPIC.to_owned()], ..selecting };
     assert_eq!(sites.worker(&naming).copy(&sale), Ok(with_value(7)));
@@ -163,6 +163,29 @@ fn a_topic_has_schemas_by_an_alias_by_a_record_name_or_by_the_flag() {
     sites.west.ok("PUT", "/config/pay-value", &json!({"alias": "shop.Sale"}));
     assert_eq!(sites.worker(&mode(Schemas::Translate)).copy(&sale), Ok(with_value(7)));
     assert!(!sites.east.get("/subjects").unwrap().to_string().contains("pay-value"));
+}
+
+#[test]
+fn named_subjects_are_translated_in_any_topic_but_numbers_are_held() {
+    let sites = Sites::start();
+    sites.east.occupy_ids(5);
+    let [event, other] = [("app.Event", "Event"), ("shop.Sale", "Sale")]
+        .map(|(subject, name)| sites.west.register(subject, &avro(name)));
+    let options = RouteOptions { subjects: vec!["app.*".to_owned()], translate_keys: true, ..mode(Schemas::Translate) };
+    let worker = sites.worker(&options);
+    for length in (0..20).filter(|length| *length != 3) {
+        let [original, copy] = [event, 6].map(|id| framed(id, &b"a".repeat(length)));
+        assert_eq!(worker.copy(&body(&original, &original)), Ok(body(&copy, &copy)));
+    }
+    let number = 20_000_000_i64.to_be_bytes();
+    for rest in [&[][..], &number, &7_i32.to_be_bytes(), &(-1_i64).to_be_bytes(), &1_800_000_000_000_i64.to_be_bytes()]
+    {
+        let numbers = [&number[..], rest].concat();
+        for original in [body(b"key", &numbers), body(&numbers, b"value")] {
+            assert!(worker.copy(&original).unwrap_err().contains("--schemaless-topics"));
+        }
+    }
+    assert!(worker.copy(&with_value(other)).unwrap_err().contains("--schema-topics"));
 }
 
 #[test]

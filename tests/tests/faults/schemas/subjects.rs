@@ -47,9 +47,8 @@ fn subjects_of_record_names_keep_their_names_and_references_get_the_versions_of_
     // The manual of 0.3.0 had these flags.
     let update = r"replisome route update schemas-names --schema-topics 'schemas\-names'";
     setup.try_add_route("translate", &["--rename", "dr.{topic}", "--subjects", r"shop\..*"]).expect(0, &[update]);
-    setup.wait_for_output(&["status"], &[update]);
-    setup.fleet.ok(&Vec::from_iter(update.split(' ').skip(1).map(|word| word.trim_matches('\''))));
     setup.wait_until_copied();
+    setup.assert_verified();
     assert_equal(&west.decode(topic), &east.decode(&format!("dr.{topic}")));
     let copy = east.registry.get("/subjects/shop.Order/versions/1").expect("the subject exists");
     assert_eq!(copy["references"], referring_to("shop.Customer", 2)["references"]);

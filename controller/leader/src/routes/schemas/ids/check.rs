@@ -158,7 +158,8 @@ fn wrong(state: &State, route: &RouteName, result: &RouteResult, moving: &BTreeS
         command!("replisome route recover {} --dismiss-schema-ids", route)
     );
     if state.routes().get(route).is_some_and(|route| !route.settings.options.schema_context.is_empty()) {
-        remedy += "; in a context, consumers of record names also need the producer's subject name strategy";
+        remedy += "; in a context, consumers of record names also need the producer's subject name strategy, and a \
+                   topic that uses the subject of another one needs --schemas translate without a context";
     }
     let topics = found.iter().map(|(topic, _)| *topic);
     Some(Condition::failed(Code::WrongSchemaIds, detail, remedy).on_route(route).about_topics(topics))
