@@ -72,13 +72,9 @@ impl Replication<'_> {
             result => result?,
         };
         let outcome = self.write(subject, version, schema);
-        let ends_import = if is_shared {
-            // Also after an earlier writer that did not get this far.
-            was_writable || modes::detect_own_import_mode(&registries.target, &subject.target)?
-        } else {
-            was_writable && !(matches!(outcome, Ok(Outcome::Present(_))) && (self.may_write)())
-        };
-        if ends_import {
+        let keeps_import = !is_shared && matches!(outcome, Ok(Outcome::Present(_))) && (self.may_write)();
+        // A mode from before can be a lock. If a killed writer has left it, the leader ends it.
+        if was_writable && !keeps_import {
             modes::end_import(&registries.target, &subject.target)?;
         }
         outcome

@@ -21,7 +21,7 @@
 //!
 //! The registries have all state. Several processes may replicate a subject at once, and each may end between any two
 //! requests. So a write follows a read that shows it to be missing, can be repeated, and counts only once it is read
-//! back. No version, id or own setting of the target is replaced, and the source is only read.
+//! back. No version, id or own setting of the target is replaced, and only `locks` writes to the source.
 
 mod aliases;
 mod associations;
@@ -46,6 +46,7 @@ mod keys;
 mod lag;
 mod listing;
 mod locate;
+mod locks;
 mod modes;
 #[cfg(test)]
 mod modes_test;
@@ -72,9 +73,10 @@ pub use fuzz::fuzz;
 pub use judge::{Judge, Verdict};
 pub use key_subjects::topics_with_key_subjects;
 pub use keys::KeyedTopic;
+pub use locks::{detect_two_writable, lock_at_source, lock_at_target};
 pub use modes::{
     check_import, end_left_imports, end_referenced_imports, foresee_import, make_writable, registration_obstacle,
-    shared_subjects, try_import,
+    shared_subjects, subjects_at_target, try_import,
 };
 pub use pass::{Pass, Role, Scope};
 pub use registries::Registries;

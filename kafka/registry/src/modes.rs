@@ -1,7 +1,7 @@
 //! Changes the modes of the target's subjects. The mode of a whole registry or context is never changed.
 //!
 //! A subject of a topic stays in IMPORT mode from its first import until `make_writable`, so that no application at the
-//! target takes the source's next version. Any other subject is in that mode only during a write.
+//! target takes the source's next version. Any other subject is in that mode only during a write, or by `locks`.
 
 use std::collections::BTreeSet;
 
@@ -111,13 +111,7 @@ pub fn make_writable(
 ) -> Result<Option<String>, Error> {
     let target = &registries.target;
     let Some(default_mode) = target.default_mode()? else { return Ok(None) };
-    let mut subjects = target.subjects()?.names;
-    subjects.retain(|subject| {
-        belongs_to(subject, topics) || (registries.patterns.matches(subject) && !is_key_or_value(subject))
-    });
-    // A writer that was killed can have left a shared subject in that mode, or one without a version.
-    subjects.extend(shared_in(report));
-    subjects.extend(topics.iter().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]));
+    let subjects = subjects_at_target(registries, topics, report)?;
     let results = threads::map(&Vec::from_iter(subjects), |subject| match target.mode(subject)? {
         Some(mode) if mode == IMPORT => end_import(target, subject),
         None if default_mode == IMPORT => end_import(target, subject),
@@ -126,6 +120,25 @@ pub fn make_writable(
     results.into_iter().collect::<Result<(), Error>>()?;
     let note = format!("{target} has the default mode {default_mode}; for new subjects, set it to {READWRITE}");
     Ok((default_mode != READWRITE).then_some(note))
+}
+
+/// The subjects in which the applications of these target topics register schemas. Needs no source.
+///
+/// # Errors
+/// If the target does not list its subjects.
+pub fn subjects_at_target(
+    registries: &Registries,
+    topics: &BTreeSet<TopicName>,
+    report: &Report,
+) -> Result<BTreeSet<String>, Error> {
+    let mut subjects = registries.target.subjects()?.names;
+    subjects.retain(|subject| {
+        belongs_to(subject, topics) || (registries.patterns.matches(subject) && !is_key_or_value(subject))
+    });
+    // A subject without a version can have a mode too.
+    subjects.extend(shared_in(report));
+    subjects.extend(topics.iter().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]));
+    Ok(subjects)
 }
 
 /// The target's subjects that a writer of this route puts into IMPORT mode only for a write. Those of the target topics
@@ -244,7 +257,7 @@ pub(super) fn end_import(target: &Registry, subject: &str) -> Result<(), Error> 
 }
 
 /// Returns whether a read has shown the new mode.
-fn set_and_confirm(target: &Registry, subject: &str, mode: &str) -> Result<bool, Error> {
+pub(super) fn set_and_confirm(target: &Registry, subject: &str, mode: &str) -> Result<bool, Error> {
     target.set_mode(subject, Some(mode))?;
     Ok(Registry::read_after_write(|| effective_mode(target, subject), |found| found.as_str() == mode)? == mode)
 }

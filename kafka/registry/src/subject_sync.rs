@@ -232,12 +232,14 @@ impl SubjectSync<'_> {
         }
         let is_deleted = at_source.is_some_and(|version| version.is_deleted);
         let kind = if is_deleted || self.role == Role::Only { self.setting_kind() } else { FindingKind::Detail };
-        let cause = if is_deleted { ", which is soft-deleted only at the source" } else { "" };
-        let what = format!(
-            "is the latest at the source, but the target's latest is its version {}{cause}; if applications use the \
-             latest version, soft-delete that one, but not in Apicurio, which forgets its id",
-            found.number
-        );
+        let advice = if is_deleted {
+            ", which is soft-deleted only at the source; if applications use the latest version and no producer uses \
+             that one, soft-delete it, but not in Apicurio, which forgets its id"
+        } else {
+            ", which producers there may use; that matters to applications with use.latest.version"
+        };
+        let what =
+            format!("is the latest at the source, but the target's latest is its version {}{advice}", found.number);
         self.note(kind, &original, &what);
         Ok(())
     }

@@ -21,6 +21,7 @@ mod rows;
 mod secrets;
 mod settle;
 mod table;
+mod terminal;
 mod waits;
 pub mod wire;
 

@@ -12,6 +12,7 @@ mod modes;
 mod passes;
 mod records;
 mod resolution;
+mod rolling;
 mod security;
 mod subjects;
 mod tables;

@@ -28,13 +28,13 @@ pub struct SwitchArgs {
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = crate::input::values::duration)]
     pub wait: Duration,
     /// Switch at once, although records may be missing: for a source that is lost
-    #[arg(long, conflicts_with = "wait")]
+    #[arg(long, group = "asking", conflicts_with = "wait")]
     pub now: bool,
-    /// With --now on a terminal: do not ask if the source still responds
-    #[arg(long, requires = "now")]
+    /// On a terminal, do not ask: with --now if the source still responds, with --rolling if two registries assign ids
+    #[arg(long, requires = "asking")]
     pub yes: bool,
     /// Copy in both directions, so that applications can move one by one; a switch without this flag ends that
-    #[arg(long, conflicts_with_all = ["now", "cancel"])]
+    #[arg(long, group = "asking", conflicts_with_all = ["now", "cancel"])]
     pub rolling: bool,
     /// Switch although a check has found that records can be lost or skipped
     #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = risk_parser())]

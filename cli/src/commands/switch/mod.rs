@@ -56,6 +56,7 @@ pub async fn switch(mut fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
         try_join_all(selected.into_iter().map(|selected| rehearse(&fleet, selected))).await?
     } else {
         confirm::failover(&fleet, &args, &mut selected).await?;
+        confirm::two_registries(&fleet, &args, &selected).await?;
         drive::run(&fleet, selected, args.wait).await
     };
     report::print(fleet.format, &args, reports)

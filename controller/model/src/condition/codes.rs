@@ -379,6 +379,8 @@ codes! {
     ReverseSchemas = "reverse-schemas" => Rule::at_switch(Routes).warns("reverse-schemas"),
     /// The reverse route of one with `--schemas copy` gets `translate`.
     ReverseTranslates = "reverse-translates" => Rule::at_switch(Routes).action("schemas"),
+    /// Both schema registries can assign ids in a rolling switch, so one id can get two meanings.
+    TwoRegistries = "two-registries" => Rule::new(Routes, Warning).warns("registries").rechecked(),
     /// Subjects are still in IMPORT mode, so the target may refuse new schemas.
     ImportMode = "import-mode" => Rule::new(Routes, Critical).warns("import-mode"),
     /// The target lacks the records that a filter has dropped.

@@ -25,12 +25,21 @@ pub fn unsupported(settings: &RouteSettings) -> Option<String> {
         (settings.engine == Engine::Records, "--engine records"),
         (options.keeps_offsets(), "--offsets identical"),
         (settings.has_provenance(), "--provenance header"),
-        (options.schemas == Schemas::Copy, "--schemas copy"),
         (options.schemas == Schemas::Translate, "--schemas translate"),
     ];
     let flag = flags.into_iter().find_map(|(is_set, flag)| is_set.then(|| flag.to_owned()));
     let filter = options.record_filter();
     flag.or_else(|| (!filter.is_empty()).then(|| filter.to_string()))
+}
+
+/// What to do about an `unsupported` option.
+pub fn remedy_for_unsupported(settings: &RouteSettings) -> &'static str {
+    if settings.options.schemas == Schemas::Translate {
+        "keep --schemas translate, because the copies have the target's ids: stop the producers of one topic at a time, \
+         and switch it with --topic and without --rolling"
+    } else {
+        "change that with `route update`, or stop the applications and switch without --rolling"
+    }
 }
 
 /// A topic as one cluster describes it.

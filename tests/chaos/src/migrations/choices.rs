@@ -335,8 +335,6 @@ impl Choice {
                 KeepKey,
                 DropKey,
                 DropTombstones,
-                CopySchemas,
-                CopyIntoContext,
                 TranslateValues,
                 TranslateKeys,
                 OtherSubject,
@@ -348,6 +346,8 @@ impl Choice {
                 Redpanda,
                 EventHubs,
                 // The steps and remedies of these assume that only one site has producers.
+                CopySchemas,
+                CopyIntoContext,
                 LogAppendTime,
                 NoGroups,
                 CutTarget,

@@ -185,6 +185,10 @@ const MEANINGS: &[Meaning] = &[
     says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
     failed("topic-deleted", |choices, _| choices.has(DeletedTopic)),
     // Schemas.
+    says(ANY_CODE, "so in context", |choices, report| {
+        choices.has(CopyIntoContext) && report.text.contains(&choices.other_topic(Site::West))
+    }),
+    failed("two-registries", |choices, _| choices.has(CheckSchemas)),
     says(ANY_CODE, "producers send translated keys", |choices, _| choices.has_key_schemas()),
     says("schema-details", "is the latest at the source", has_several_schema_writers),
     says(ANY_CODE, "the reverse route gets --schemas translate", keeps_schema_ids),

@@ -11,7 +11,6 @@ const OF_ROLLING: Causes = &[
     (&[EngineRecords], "--engine records"),
     (&[Identical], "--offsets identical"),
     (&[Provenance], "--provenance header"),
-    (&[CopySchemas, CopyIntoContext], "--schemas copy"),
     (&[TranslateValues, TranslateKeys, OtherSubject, Schemaless, IgnoreId], "--schemas translate"),
     (&[KeepHeader, KeepKey], "--keep-"),
     (&[DropHeader, DropKey, DropTombstones], "--drop-"),

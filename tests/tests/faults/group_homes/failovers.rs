@@ -1,9 +1,6 @@
 //! Groups in a failover and its failback, and `--now` while the source responds.
 
-use std::path::Path;
-
 use replisome_tests::fleet::TIMEOUT;
-use replisome_tests::process::{Replisome, binary};
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
 
@@ -14,16 +11,7 @@ const QUESTION: &str = "fail over anyway?";
 /// Runs `route switch r --now` on a terminal, and types the answer after the question. Returns what the terminal shows.
 #[track_caller]
 fn fail_over_on_terminal(sites: &Sites, answer: &str, code: i32) -> String {
-    // `script` from util-linux provides the terminal.
-    let run = r#"(for _ in $(seq 400); do grep -qF "$QUESTION" stdout.log && break; sleep 0.1; done; echo "$ANSWER") |
-        script -qec 'stty cols 500; exec "$REPLISOME" route switch r --now' /dev/null"#;
-    let binary = binary().display().to_string();
-    let controllers = sites.fleet.addresses().join(",");
-    let environment =
-        [("REPLISOME", &*binary), ("REPLISOME_CONTROLLERS", &*controllers), ("QUESTION", QUESTION), ("ANSWER", answer)];
-    let mut terminal = Replisome::start_binary(Path::new("sh"), "terminal", ["-c", run], &environment);
-    terminal.wait_for_code(code, TIMEOUT);
-    terminal.stdout()
+    sites.fleet.answer_on_terminal("route switch r --now", QUESTION, answer, code)
 }
 
 #[test]

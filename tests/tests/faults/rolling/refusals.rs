@@ -14,7 +14,7 @@ const ROUTES: [(&str, &str, &str); 8] = [
     ("identical", "--offsets identical", "--offsets identical"),
     ("provenance", "--provenance header", "--provenance header"),
     ("filter", "--drop-key nothing", "--drop-key"),
-    ("schemas", "--schemas copy", "--schemas copy"),
+    ("schemas", "--schemas translate", "keep --schemas translate"),
     ("table", "", "compacted"),
     ("fed", "", "the source is also written by"),
     ("hidden", "", "does not keep the producer ids"),

@@ -96,7 +96,7 @@ pub async fn admit(checker: &Checker, command: &Command, received_at: Instant) -
     Ok(notes)
 }
 
-/// In 0.3.0, `--subjects` was enough for `RecordNameStrategy`.
+/// `--subjects` does not say which topics have schemas.
 fn note_on_record_names(route: &RouteName, settings: &RouteSettings, ambiguous: &[TopicName]) -> Option<String> {
     /// More would make the command unreadable, so it then has the route's patterns.
     const TOPICS_MAX: usize = 20;
@@ -110,8 +110,8 @@ fn note_on_record_names(route: &RouteName, settings: &RouteSettings, ambiguous: 
         ambiguous.iter().map(|topic| regex::escape(topic.as_str())).collect()
     };
     Some(format!(
-        "records with a schema id are held in topics without a subject of their own: {}; give any without schemas to \
-         --schemaless-topics, then run {}",
+        "in topics without a subject of their own, all that begins like an id of --subjects is translated, or held if it \
+         can be a number: {}; give any without schemas to --schemaless-topics, then run {}",
         listed(ambiguous),
         command!("replisome route update {}", route).with("--schema-topics", patterns)
     ))
@@ -141,15 +141,14 @@ pub fn setup_of(view: &RouteView) -> Result<Option<Setup>, RequestError> {
     Ok(Some(setup))
 }
 
-fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), RequestError> {
+fn check_setup(setup @ Setup { source, target, options }: &Setup) -> Result<(), RequestError> {
     let refusal = |why: String| RequestError::Conflict(format!("--schemas: {why}"));
     for ClusterConfig { name, properties } in [source, target] {
         registry::shown_url(properties).ok_or_else(|| refusal(no_registry(name).text))?;
         registry::check(properties).map_err(|why| refusal(format!("cluster {name}: {why}")))?;
     }
-    let contexts = Contexts::parse(&options.schema_context).map_err(RequestError::Invalid)?;
-    let is_one = contexts.source == contexts.target && registry::is_shared(&source.properties, &target.properties);
-    if is_one && options.schemas == Schemas::Copy {
+    Contexts::parse(&options.schema_context).map_err(RequestError::Invalid)?;
+    if setup.is_one_registry() && options.schemas == Schemas::Copy {
         return Err(refusal(format!(
             "clusters {} and {} have the same schema registry, so the ids are valid without a copy; for the subjects \
              of renamed topics, use --schemas translate",

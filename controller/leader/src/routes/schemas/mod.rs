@@ -5,12 +5,14 @@
 //!   ids/          the task that finds copies with wrong schema ids
 //!   admission     refuses routes and cluster updates that cannot work; the rows of a plan
 //!   switch        the checks of a switch, and its last pass
+//!   rolling       checks that only one registry assigns ids in a rolling switch
 //!   reverse_mode  what the reverse route does about schemas
 //! ```
 
 mod admission;
 pub mod ids;
 mod reverse_mode;
+mod rolling;
 pub mod subjects;
 mod switch;
 

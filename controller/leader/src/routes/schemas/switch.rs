@@ -15,8 +15,10 @@ use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
 
 use super::reverse_mode::ReverseMode;
+use super::rolling;
+use super::subjects::assigner::Handover;
 use super::subjects::keys;
-use super::subjects::summary::{doubtful, summaries};
+use super::subjects::summary::{adapt_to_rolling, doubtful, summaries};
 use crate::Checker;
 use crate::clusters::probes::{BRIEFLY, TIMEOUT};
 use crate::routes::schemas::ids;
@@ -25,8 +27,15 @@ use crate::routes::schemas::subjects::{LastPass, LastPassResult, RouteResult, Vi
 /// How long one step waits for the last pass.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// `moving` is empty for the whole route.
-pub async fn check(checker: &Checker, route: &RouteName, moving: &BTreeSet<TopicName>) -> Vec<Condition> {
+pub async fn check(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> Vec<Condition> {
+    let (mut checks, of_registries) =
+        tokio::join!(check_subjects(checker, route, plan), rolling::check_without_copy(checker, route, plan));
+    checks.extend(of_registries);
+    checks
+}
+
+async fn check_subjects(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> Vec<Condition> {
+    let moving = &plan.topics;
     let handle = &checker.handle;
     let Some(view) = View::of(&handle.state(), route).filter(|view| view.scope.is_some()) else {
         return Vec::new();
@@ -56,7 +65,10 @@ pub async fn check(checker: &Checker, route: &RouteName, moving: &BTreeSet<Topic
             check.detail += &format!(" (as of {} s ago)", started_at.elapsed().as_secs());
         }
     }
-    if !is_failover {
+    adapt_to_rolling(&mut checks, &handle.state(), route);
+    checks.extend(rolling::check_with_copy(&handle.state(), route, plan, result.lock_error.as_ref()));
+    let handover = Handover::of(&handle.state(), route, plan);
+    if !is_failover && handover != Handover::Nothing {
         let topics = view.scope.unwrap_or_default().topics;
         let reverse = ReverseMode::inspect(checker, route, &view.setup, view.opposite_copies, topics, report).await;
         checks.extend(reverse.assumption.map(|text| Condition::ok(Code::ReverseSchemas, text)));
@@ -121,14 +133,15 @@ pub async fn hand_over(
     let had_lost_ids = previous.report.as_ref().is_some_and(|report| report.may_have_lost_ids);
     let opposite_copies = view.opposite_copies;
     let may_restore_copy = may_restore_copy(&handle.state(), &view, &plan.back);
+    let handover = Handover::of(&handle.state(), route, plan);
     let mut last_pass = match running.take() {
         Some(last_pass) if last_pass.serves(plan) => last_pass,
-        _ => LastPass::start(checker.probes.access(), view, plan.clone(), previous),
+        _ => LastPass::start(checker.probes.access(), view, plan.clone(), handover, previous),
     };
     let result = last_pass.result(STEP_TIMEOUT).await;
     let unwritable = "the target may refuse new schemas until the leader has ended the IMPORT mode of its subjects";
     let reverse = last_pass.failback().map(|found| ReverseMode::of(handle, route, &setup, opposite_copies, found));
-    let Some(LastPassResult { report, writable, ended_at }) = result else {
+    let Some(LastPassResult { report, writable, lock_error, ended_at }) = result else {
         *running = Some(last_pass);
         if plan.now {
             let mut notes = vec![format!("{unwritable}; see `replisome status`")];
@@ -141,6 +154,9 @@ pub async fn hand_over(
     };
     let doubt = report.doubt(&plan.topics);
     let mut notes = Vec::from_iter(doubt.map(|why| format!("the target may lack the newest schemas: {why}")));
+    notes.extend(lock_error.map(|error| {
+        format!("register no further schema at cluster {}, whose subjects cannot be locked: {error}", setup.source.name)
+    }));
     match writable {
         Some(Ok(note)) => notes.extend(note),
         Some(Err(error)) if plan.now || plan.accepted.contains(&Risk::MissingSchemas) => {
@@ -151,7 +167,9 @@ pub async fn hand_over(
             return Err(Obstacle::WaitingFor(format!("subjects are still in IMPORT mode: {error}; {accept}")));
         }
         None => {
-            let why = refusal_by(&checks(&report, mode, &plan.topics), plan).unwrap_or_default();
+            let mut checks = checks(&report, mode, &plan.topics);
+            adapt_to_rolling(&mut checks, &handle.state(), route);
+            let why = refusal_by(&checks, plan).unwrap_or_default();
             return Err(if doubt.is_some() { Obstacle::WaitingFor(why) } else { Obstacle::Refusal(why) });
         }
     }

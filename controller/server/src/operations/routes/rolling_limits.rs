@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{ClusterName, RouteName, TopicId, TopicName};
+use common::route_options::Schemas;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::properties::shown_bootstrap;
 use leader::base::errors::RequestError;
@@ -28,14 +29,20 @@ pub fn check_update(
 ) -> Result<(), RequestError> {
     let Some((forward, _)) = state.rolling_of(route) else { return Ok(()) };
     let renames = (from.rename != to.rename).then(|| "a change of --rename".to_owned());
-    match unsupported(to).or(renames) {
-        Some(option) => Err(RequestError::Conflict(format!(
-            "route {route} is in a rolling switch, which does not work with {option}; first end it: {}; or cancel it: {}",
-            command!("replisome route switch {}", forward),
-            command!("replisome route switch {} --cancel", forward)
-        ))),
-        None => Ok(()),
+    let changes_ids =
+        from.options.schemas != to.options.schemas || from.options.schema_context != to.options.schema_context;
+    let unlocks = (changes_ids && from.options.schemas == Schemas::Copy)
+        .then(|| "a change of --schemas copy or its context, because both registries would assign ids".to_owned());
+    let Some(option) = unsupported(to).or(renames).or(unlocks) else { return Ok(()) };
+    let mut text = format!(
+        "route {route} is in a rolling switch, which does not work with {option}; first end it: {}; or cancel it: {}",
+        command!("replisome route switch {}", forward),
+        command!("replisome route switch {} --cancel", forward)
+    );
+    if changes_ids {
+        text += "; if schemas are in conflict, cancel it with --accept missing-schemas";
     }
+    Err(RequestError::Conflict(text))
 }
 
 /// Refuses to add a topic that the route's partner copies one way. Only a switch finds where its copies end.

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::ids::{RouteName, TopicName};
-use kafka_registry::FindingKind;
+use kafka_core::error::Error;
+use kafka_registry::{FindingKind, is_outage};
 use model::condition::{Code, Condition};
 use model::table::{Route, State};
 
 use super::keys;
-use super::summary::summaries;
+use super::summary::{adapt_to_rolling, summaries};
 use crate::routes::schemas::subjects::{Results, RouteResult, has_schemas};
 
 const CHECK_REGISTRY: &str = "check that the registry runs, and its properties in `replisome cluster describe`";
@@ -24,8 +25,15 @@ pub struct Gauges {
 pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, route) in state.routes().iter().filter(|(_, route)| has_schemas(route)) {
-        conditions
-            .extend(of_route(name, route, results.of(name)).into_iter().map(|condition| condition.on_route(name)));
+        let mut found = of_route(name, route, results.of(name));
+        if route.rolling.is_none() && state.rolling_of(name).is_some() {
+            // The forward route reports any other difference, and this one would take its delay for one.
+            found.retain(|it| {
+                matches!(it.code, Code::SchemaConflict | Code::SchemasMissing | Code::SchemasPending | Code::ImportMode)
+            });
+        }
+        adapt_to_rolling(&mut found, state, name);
+        conditions.extend(found.into_iter().map(|condition| condition.on_route(name)));
     }
     conditions
 }
@@ -55,12 +63,16 @@ pub fn without_repeated_remedy(mut held: Condition, others: &[Condition]) -> Con
 fn of_route(
     name: &RouteName,
     route: &Route,
-    RouteResult { report, mode_error, keyed_topics, .. }: RouteResult,
+    RouteResult { report, mode_error, lock_error, keyed_topics, .. }: RouteResult,
 ) -> Vec<Condition> {
     let mut conditions = Vec::new();
     if let Some(error) = mode_error {
         let detail = format!("the target may refuse new schemas, because subjects are still in IMPORT mode: {error}");
         conditions.push(Condition::failed(Code::ImportMode, detail, CHECK_REGISTRY));
+    }
+    // The pass reports an outage.
+    if let Some(error) = lock_error.filter(|error| route.rolling.is_some() && !is_outage(error)) {
+        conditions.push(unlocked(Code::TwoRegistries, &error));
     }
     if !is_compared(route) {
         return conditions;
@@ -81,6 +93,14 @@ fn of_route(
         conditions.push(assumed(name, &report.ambiguous_topics));
     }
     conditions
+}
+
+pub fn unlocked(code: Code, error: &Error) -> Condition {
+    let detail = format!("the target may accept new schemas, and assign ids that the source assigns too: {error}");
+    if is_outage(error) {
+        return Condition::unknown(code, detail);
+    }
+    Condition::failed(code, detail, "let the fleet set the modes of subjects there")
 }
 
 fn assumed(route: &RouteName, topics: &[TopicName]) -> Condition {

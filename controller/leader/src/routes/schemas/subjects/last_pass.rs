@@ -1,4 +1,5 @@
 //! What a switch does about schemas while its topics are paused: a pass, and then the end of the IMPORT mode.
+//! The end of a rolling switch first locks the source, so that the registries never assign ids at the same time.
 //!
 //! It can take longer than a step of the switch, so it runs on a thread of its own. A new leader begins it again.
 
@@ -11,13 +12,14 @@ use common::ids::TopicName;
 use common::route_options::Schemas;
 use kafka_core::client::schemas::TopicPair;
 use kafka_core::error::{Error, ErrorKind};
-use kafka_registry::{Failback, FindingKind, Pass, Report, Scope, make_writable};
+use kafka_registry::{Failback, FindingKind, Pass, Report, Scope, is_outage, lock_at_source, make_writable};
 use model::table::{Risk, SwitchPlan};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::assigner::{Assigner, Handover};
 use super::task::RouteResult;
 use super::view::{Setup, View};
 use crate::clusters::ClusterAccess;
@@ -43,17 +45,25 @@ pub struct LastPassResult {
     pub report: Arc<Report>,
     /// The result of `make_writable`. `None` if the report stops the switch.
     pub writable: Option<Result<Option<String>, Error>>,
+    /// Why the source may still accept new schemas after a rolling switch.
+    pub lock_error: Option<Error>,
     pub ended_at: Instant,
 }
 
 impl LastPass {
-    pub fn start(access: Arc<dyn ClusterAccess>, view: View, plan: SwitchPlan, previous: RouteResult) -> Self {
+    pub fn start(
+        access: Arc<dyn ClusterAccess>,
+        view: View,
+        plan: SwitchPlan,
+        handover: Handover,
+        previous: RouteResult,
+    ) -> Self {
         let (sender, result) = watch::channel(None);
         let failback = Arc::new(OnceLock::new());
         let task_failback = failback.clone();
         let task_plan = plan.clone();
         let task = tokio::spawn(async move {
-            sender.send_replace(Some(run(&*access, view, &task_plan, previous, &task_failback).await));
+            sender.send_replace(Some(run(&*access, view, &task_plan, handover, previous, &task_failback).await));
         });
         Self { plan, polled_at: Instant::now(), result, failback, _task: AbortOnDropHandle::new(task) }
     }
@@ -79,6 +89,7 @@ async fn run(
     access: &dyn ClusterAccess,
     view: View,
     plan: &SwitchPlan,
+    handover: Handover,
     previous: RouteResult,
     failback: &OnceLock<Result<Failback, Error>>,
 ) -> LastPassResult {
@@ -86,7 +97,10 @@ async fn run(
     let previous = previous.report.unwrap_or_default();
     // The other topics stay in the scope. Otherwise their subjects could count as shared ones, whose IMPORT mode ends.
     let Scope { topics, writable, passed_keys, role, .. } = view.scope.unwrap_or_default();
-    let moving = BTreeSet::from_iter(topics.iter().filter(|pair| plan.covers(&pair.source)).cloned());
+    let is_moving = |pair: &&TopicPair| {
+        if view.opposite_topics.contains(*pair) { handover == Handover::Registry } else { plan.covers(&pair.source) }
+    };
+    let moving = BTreeSet::from_iter(topics.iter().filter(is_moving).cloned());
     let targets = moving.iter().map(|pair| pair.target.clone()).collect();
     let switching = if reads_in_full { moving.clone() } else { BTreeSet::new() };
     let scope = Scope {
@@ -97,14 +111,26 @@ async fn run(
         writes_selected: true,
         role,
     };
-    let passing = pass(access, &view.setup, scope, previous.clone());
-    let report = match &previous.error {
-        Some(error) if plan.now => Err(error.clone()),
-        None if plan.now => {
-            let late = Error::new(ErrorKind::Unreachable, "a failover does not wait for the source's schema registry");
-            timeout(FAILOVER_PASS_TIMEOUT, passing).await.unwrap_or(Err(late))
+    // Only a reverse route with `copy` ends that mode again.
+    let locks_source = handover == Handover::Registry && view.assigner != Assigner::Any && view.opposite_copies;
+    let mut lock_error = None;
+    let passing = async {
+        if let Some(error) = previous.error.as_ref().filter(|_| plan.now) {
+            return Err(error.clone());
         }
-        _ => passing.await,
+        if locks_source {
+            match lock_source(access, &view.setup, &moving, previous.clone()).await {
+                Err(error) if is_outage(&error) => return Err(error),
+                result => lock_error = result.err(),
+            }
+        }
+        pass(access, &view.setup, scope, previous.clone()).await
+    };
+    let report = if plan.now {
+        let late = Error::new(ErrorKind::Unreachable, "a failover does not wait for the source's schema registry");
+        timeout(FAILOVER_PASS_TIMEOUT, passing).await.unwrap_or(Err(late))
+    } else {
+        passing.await
     };
     let report = Arc::new(report.unwrap_or_else(Report::failed));
     let is_clean = report.doubt(&plan.topics).is_none()
@@ -114,14 +140,30 @@ async fn run(
         let with_subjects = if report.error.is_some() { previous } else { report.clone() };
         let source_timeout = if plan.now { FAILOVER_PASS_TIMEOUT } else { FAILBACK_TIMEOUT };
         let source_timeout = report.error.is_none().then_some(source_timeout);
-        // First, because ending the modes can use up the target's rate limit.
-        let found = inspect_failback(access, &view.setup, topics, with_subjects.clone(), source_timeout).await;
-        if let Some(found) = found.transpose() {
-            failback.get_or_init(|| found);
+        if handover != Handover::Nothing {
+            // First, because ending the modes can use up the target's rate limit.
+            let found = inspect_failback(access, &view.setup, topics, with_subjects.clone(), source_timeout).await;
+            if let Some(found) = found.transpose() {
+                failback.get_or_init(|| found);
+            }
         }
-        writable = Some(end_import(access, &view.setup, targets, with_subjects).await);
+        let stays_locked = handover == Handover::Nothing && view.assigner != Assigner::Target;
+        writable =
+            Some(if stays_locked { Ok(None) } else { end_import(access, &view.setup, targets, with_subjects).await });
     }
-    LastPassResult { report, writable, ended_at: Instant::now() }
+    LastPassResult { report, writable, lock_error, ended_at: Instant::now() }
+}
+
+async fn lock_source(
+    access: &dyn ClusterAccess,
+    setup: &Setup,
+    topics: &BTreeSet<TopicPair>,
+    report: Arc<Report>,
+) -> Result<(), Error> {
+    let registries = setup.registries(access)?;
+    let topics = topics.iter().map(|pair| pair.source.clone()).collect();
+    let locked = call(access, move || lock_at_source(&registries, &topics, &report)).await;
+    locked.map_err(|panicked| Error::new(ErrorKind::Other, panicked))?
 }
 
 async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous: Arc<Report>) -> Result<Report, Error> {

@@ -3,17 +3,20 @@
 //! ```text
 //!   table ──> view ──┬──> task: passes, in turn ──> results ──> status, metrics, checks
 //!                    └──> last_pass: one more pass for a switch, then the target becomes writable
+//!   table ──> assigner ──> task, mode_queue: in a rolling switch, one registry is locked and the other writable
 //!   table ──> left_imports: ends the IMPORT mode after a removal, also under a new leader
 //! ```
 //!
 //! No record depends on this: workers replicate the schemas of their records themselves. The leader adds the versions
 //! that no record has used yet, soft deletions and compatibility levels.
 
+pub(crate) mod assigner;
 pub(crate) mod conditions;
 mod guid_keys;
 pub(crate) mod keys;
 mod last_pass;
 pub(crate) mod left_imports;
+mod mode_queue;
 mod priority;
 pub(crate) mod summary;
 mod task;

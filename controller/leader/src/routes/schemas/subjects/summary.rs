@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use common::ids::TopicName;
+use common::command;
+use common::ids::{RouteName, TopicName};
 use common::plural::counted_with;
 use common::route_options::Schemas;
 use kafka_registry::{FindingKind, Report};
-use model::condition::{Code, Condition};
+use model::condition::{Code, Condition, ConditionState};
+use model::table::{Risk, State};
 
 /// The most severe first. `topics` is empty for the whole route. What is unknown is in `Report::doubt`.
 pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -> Vec<Condition> {
@@ -89,6 +91,30 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             .then(|| Condition::failed(code, headline, remedy).about(findings.iter().map(|it| without(remedy, it))))
     };
     kinds.into_iter().filter_map(summary).collect()
+}
+
+/// A route in a rolling switch cannot get `translate` or another context, so its remedies need other steps.
+pub fn adapt_to_rolling(conditions: &mut [Condition], state: &State, route: &RouteName) {
+    let Some((forward, _)) = state.rolling_of(route) else { return };
+    let settings = &state.routes()[forward].settings;
+    for condition in conditions.iter_mut().filter(|condition| condition.state == ConditionState::Failed) {
+        condition.remedy = match condition.code {
+            Code::SchemaConflict => format!(
+                "if no record or producer uses one of the two schemas, delete it permanently; otherwise move all \
+                 applications to cluster {}, run {} (with --now if held records stop it), \
+                 and then change route {forward}; {}",
+                settings.source,
+                command!("replisome route switch {} --cancel --accept {}", forward, Risk::MissingSchemas),
+                condition.remedy
+            ),
+            Code::SchemasMissing => format!(
+                "register no further schema at cluster {}, and copy these with their ids: {}",
+                settings.target,
+                command!("replisome route update {} --schemas copy", route)
+            ),
+            _ => continue,
+        };
+    }
 }
 
 /// A refusal has its remedy, because a held partition shows it alone. A summary gives that once for all.

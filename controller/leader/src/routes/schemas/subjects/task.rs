@@ -1,4 +1,5 @@
-//! The passes of one incarnation of a route. It also ends the IMPORT mode of each topic that the route gives up.
+//! The passes of one incarnation of a route. It also ends the IMPORT mode of each topic that the route gives up, and
+//! keeps the modes that the `Assigner` needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +8,10 @@ use std::time::Duration;
 use common::blocking::call;
 use common::ids::{Revision, RouteName, TopicName};
 use kafka_core::error::{Error, ErrorKind};
-use kafka_registry::{KeyedTopic, Pass, Registries, Report, Scope, end_left_imports, make_writable, shared_subjects};
+use kafka_registry::{
+    KeyedTopic, Pass, Registries, Report, Scope, end_left_imports, end_referenced_imports, is_outage, lock_at_target,
+    make_writable, shared_subjects, subjects_at_target,
+};
 use model::condition::{Code, Condition};
 use model::table::{Feature, State};
 use tokio::sync::Semaphore;
@@ -15,7 +19,9 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use super::assigner::Assigner;
 use super::guid_keys::read_guid_keys;
+use super::mode_queue::ModeQueue;
 use super::priority::in_background_until;
 use super::view::{Setup, View};
 use crate::LeaderHandle;
@@ -31,6 +37,8 @@ const PAUSE: Duration = Duration::from_secs(3);
 const VIEW_INTERVAL: Duration = Duration::from_millis(250);
 /// How many shared subjects one round checks for an IMPORT mode that a killed writer has left.
 const SHARED_PER_ROUND_MAX: usize = 20;
+/// How many modes are set before the table is read again, so that none is set long after a failover.
+const MODES_PER_STEP: usize = 64;
 /// Producers rarely change how their keys name a schema.
 const KEY_SAMPLE_LIFETIME: Duration = Duration::from_secs(3_600);
 /// Before data format 15, how often a removed route tries to end the IMPORT mode: for five minutes.
@@ -49,6 +57,8 @@ pub struct RouteResult {
     pub switch: Option<Revision>,
     /// Why subjects that belong to applications may still be in IMPORT mode.
     pub mode_error: Option<Error>,
+    /// Why the target may accept new schemas although the source assigns the ids.
+    pub lock_error: Option<Error>,
     /// The topics whose keys have other ids at the target, if there are any.
     pub keyed_topics: Option<KeyedTopics>,
 }
@@ -77,6 +87,7 @@ pub(super) struct SchemasTask {
     ended_once: BTreeSet<TopicName>,
     /// The shared subjects whose mode is checked next.
     unchecked: Vec<String>,
+    mode_queue: ModeQueue,
     /// Whether the keys of a source topic have GUIDs, and when they were read.
     guid_keys: BTreeMap<TopicName, (bool, Instant)>,
     result: RouteResult,
@@ -95,7 +106,7 @@ impl RouteTask for SchemasTask {
             }
             return Err(Stop::Done);
         };
-        self.last_view = Some(view.clone());
+        let previous_view = self.last_view.replace(view.clone());
         // Workers finish their writes before a topic leaves the table, so its mode is ended once more then.
         let current = &view.importing | &view.handed_over;
         self.imported.extend(&known ^ &current);
@@ -109,6 +120,18 @@ impl RouteTask for SchemasTask {
         if self.result.mode_error.is_none() {
             self.ended_once = &given_up - &self.ended_once;
             self.imported = &view.importing | &self.ended_once;
+        }
+        let has_same_modes =
+            previous_view.is_some_and(|last| (last.assigner, last.switch) == (view.assigner, view.switch));
+        if !has_same_modes || !given_up.is_empty() {
+            self.mode_queue = ModeQueue::default();
+        }
+        // Before the pass, which then finds each version that the target has accepted.
+        self.result.lock_error = self.set_modes(&registries, &view).await.err();
+        if view.assigner == Assigner::Target
+            && let Some(error) = self.result.lock_error.take().filter(|error| !is_outage(error))
+        {
+            self.result.mode_error = Some(error);
         }
         round.publish(self.result.clone());
 
@@ -125,7 +148,8 @@ impl RouteTask for SchemasTask {
             self.result = RouteResult { switch: view.switch, ..result };
             self.leave_out_guid_keys(&view.setup, scope).await;
             self.describe_keyed_topics(&view.setup).await;
-            if !view.importing.is_empty() && !round.is_awaited() {
+            let has_locks = view.setup.has_locks(&self.context.log.read());
+            if !view.importing.is_empty() && !has_locks && !round.is_awaited() {
                 let checking = self.check_shared_subjects(&registries, &view.setup);
                 in_background_until(&registries, round.awaited(), checking).await;
             }
@@ -158,6 +182,7 @@ impl SchemasTask {
             imported: BTreeSet::new(),
             ended_once: BTreeSet::new(),
             unchecked: Vec::new(),
+            mode_queue: ModeQueue::default(),
             guid_keys: BTreeMap::new(),
             result: RouteResult::default(),
         }
@@ -265,20 +290,51 @@ impl SchemasTask {
         }
     }
 
+    /// Locks the subjects of the target, or makes them writable.
+    async fn set_modes(&mut self, registries: &Arc<Registries>, view: &View) -> Result<(), Error> {
+        let set = match view.assigner {
+            Assigner::Source => lock_at_target,
+            Assigner::Target => end_left_imports,
+            Assigner::Any | Assigner::Changing => return Ok(()),
+        };
+        let topics = view.guarded.clone();
+        let report = self.result.report.clone().unwrap_or_default();
+        let subjects =
+            self.send(registries, move |registries| subjects_at_target(registries, &topics, &report)).await?;
+        for due in self.mode_queue.begin_round(subjects).chunks(MODES_PER_STEP) {
+            if self.view().is_none_or(|current| current.assigner != view.assigner) {
+                break;
+            }
+            let subjects = due.to_vec();
+            self.send(registries, move |registries| set(registries, &subjects)).await?;
+            self.mode_queue.on_checked(due);
+        }
+        Ok(())
+    }
+
+    async fn send<T: Send + 'static>(
+        &self,
+        registries: &Arc<Registries>,
+        requests: impl FnOnce(&Registries) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let registries = registries.clone();
+        let result = call(&*self.access, move || requests(&registries)).await;
+        result.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked)))
+    }
+
     /// Ends the IMPORT mode of the next few.
     async fn check_shared_subjects(&mut self, registries: &Arc<Registries>, setup: &Setup) {
         let Some(report) = self.result.report.clone().filter(|report| report.error.is_none()) else { return };
-        let registries = registries.clone();
         let importing = setup.importing(&self.context.log.read());
         let mut unchecked = std::mem::take(&mut self.unchecked);
-        let checking = call(&*self.access, move || {
+        let checking = self.send(registries, move |registries| {
             if unchecked.is_empty() {
-                unchecked = shared_subjects(&registries, &report, &importing)?;
+                unchecked = shared_subjects(registries, &report, &importing)?;
             }
             let due = unchecked.split_off(unchecked.len().saturating_sub(SHARED_PER_ROUND_MAX));
-            end_left_imports(&registries, &due).map(|()| unchecked)
+            end_left_imports(registries, &due).map(|()| unchecked)
         });
-        match checking.await.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked))) {
+        match checking.await {
             Ok(unchecked) => self.unchecked = unchecked,
             Err(error) => {
                 warn!(route = %self.route, %error, "checking the modes of shared subjects failed; will retry")
@@ -290,10 +346,18 @@ impl SchemasTask {
         if topics.is_empty() {
             return Ok(());
         }
-        let registries = registries.clone();
         let report = self.result.report.clone().unwrap_or_default();
-        let ended = call(&*self.access, move || make_writable(&registries, &topics, &report).map(drop)).await;
-        ended.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked)))
+        // A rolling switch locks the references too. A new leader without the source finds them only at the target.
+        let importing =
+            self.last_view.as_ref().filter(|view| view.has_rolled && report.subject_count() == 0).and_then(|view| {
+                let state = self.context.log.read();
+                (!view.setup.has_locks(&state)).then(|| view.setup.importing(&state))
+            });
+        let ending = self.send(registries, move |registries| {
+            make_writable(registries, &topics, &report)?;
+            importing.map_or(Ok(()), |importing| end_referenced_imports(registries, &topics, &importing).map(drop))
+        });
+        ending.await
     }
 
     /// Ends the IMPORT mode of the topics that neither the next incarnation nor another route takes over.

@@ -8,18 +8,20 @@ use common::ids::{Revision, RouteName, TopicName};
 use common::route_options::{RouteOptions, Schemas};
 use kafka_core::client::schemas::TopicPair;
 use kafka_core::error::Error;
+use kafka_core::properties::registry;
 use kafka_core::schema_names::Contexts;
 use kafka_registry::{Registries, Role, Scope};
 use model::table::{Route, State};
 
+use super::assigner::Assigner;
 use crate::clusters::ClusterAccess;
 use crate::clusters::probes::Probes;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct View {
     pub setup: Setup,
-    /// The topics that are not switched. Nothing is written for paused ones. `None` if the whole route is switched or
-    /// is being removed.
+    /// The topics that are not switched, and `opposite_topics`. Nothing is written for paused ones. `None` if the whole
+    /// route is switched or is being removed.
     pub scope: Option<Scope>,
     /// Whether the table has all topics that the source had at its first inspection.
     pub is_surveyed: bool,
@@ -31,6 +33,13 @@ pub struct View {
     pub handed_over: BTreeSet<TopicName>,
     /// Whether a route in the opposite direction exists, and has `copy`.
     pub opposite_copies: bool,
+    pub assigner: Assigner,
+    /// The target topics whose subjects get the mode that `assigner` needs.
+    pub guarded: BTreeSet<TopicName>,
+    /// In a rolling switch with `copy`: the topics that only the other route copies, by their names in this one.
+    pub opposite_topics: BTreeSet<TopicPair>,
+    /// Whether it is or was in a rolling switch.
+    pub has_rolled: bool,
 }
 
 /// What the clients of a route's registries are made from.
@@ -65,6 +74,7 @@ impl View {
         let switches = || route.switches.iter().filter(|switch| !switch.plan.now);
         let mut importing = BTreeSet::new();
         let mut handed_over = BTreeSet::new();
+        let mut guarded = BTreeSet::new();
         for (source, topic) in state.topics_of(name) {
             if has_ended || topic.switched || topic.leaving {
                 handed_over.insert(topic.target.clone());
@@ -73,6 +83,7 @@ impl View {
             importing.insert(topic.target.clone());
             let pair = TopicPair { source: source.clone(), target: topic.target.clone() };
             // A topic without facts may wait because it must not be copied at all.
+            guarded.extend(topic.facts.map(|_| topic.target.clone()));
             if !route.paused && !topic.paused && topic.facts.is_some() {
                 scope.writable.insert(pair.clone());
             }
@@ -81,14 +92,35 @@ impl View {
             }
             scope.topics.insert(pair);
         }
-        if setup.options.schemas != Schemas::Copy {
-            importing.clear();
-            handed_over.clear();
+        let assigner = Assigner::of(state, name, route);
+        let partner = state.rolling_partner(name).filter(|_| assigner != Assigner::Any);
+        let opposite_topics = &partner.map(|it| topics_of_partner(state, name, it)).unwrap_or_default() - &scope.topics;
+        for pair in &opposite_topics {
+            handed_over.remove(&pair.target);
+            importing.insert(pair.target.clone());
+            guarded.insert(pair.target.clone());
+            scope.topics.insert(pair.clone());
+            if !route.paused {
+                scope.writable.insert(pair.clone());
+            }
+            if switches().any(|switch| switch.plan.is_whole()) {
+                scope.switching.insert(pair.clone());
+            }
         }
         let opposite_copies = state
             .routes()
             .values()
             .any(|other| other.settings.options.schemas == Schemas::Copy && is_opposite(route, other));
+        let is_rolling_reverse = partner.is_some() && route.rolling.is_none();
+        // Its source has only copies. It would bring back what was deleted or changed at its target.
+        if is_rolling_reverse && opposite_copies {
+            scope.writable.clear();
+            scope.writes_selected = false;
+        }
+        if setup.options.schemas != Schemas::Copy || is_rolling_reverse {
+            importing.clear();
+            handed_over.clear();
+        }
         Some(Self {
             setup,
             scope: (!has_ended).then_some(scope),
@@ -97,8 +129,21 @@ impl View {
             importing,
             handed_over,
             opposite_copies,
+            assigner,
+            guarded,
+            opposite_topics,
+            has_rolled: route.settings.tags_copies,
         })
     }
+}
+
+/// By their names in `route`. The patterns of the partner find a switched topic only after a moment.
+fn topics_of_partner(state: &State, route: &RouteName, partner: &RouteName) -> BTreeSet<TopicPair> {
+    let pair = |source: &TopicName, target: &TopicName| TopicPair { source: source.clone(), target: target.clone() };
+    let switched = state.topics_of(route).filter(|(_, topic)| topic.switched && !topic.leaving);
+    let copied = state.switchable_topics(partner).filter(|(_, topic)| topic.facts.is_some());
+    let switched = switched.map(|(name, topic)| pair(name, &topic.target));
+    switched.chain(copied.map(|(name, topic)| pair(&topic.target, name))).collect()
 }
 
 /// Of two routes in opposite directions, the later one is the reverse route.
@@ -140,11 +185,26 @@ impl Setup {
 
     /// The target topics whose subjects any route keeps in IMPORT mode, in this context of the target.
     pub fn importing(&self, state: &State) -> BTreeSet<TopicName> {
+        self.writers(state).filter_map(|(name, _)| View::of(state, name)).flat_map(|view| view.importing).collect()
+    }
+
+    /// Whether any route keeps its shared subjects in IMPORT mode too, in this context of the target.
+    pub fn has_locks(&self, state: &State) -> bool {
+        let mut assigners = self.writers(state).map(|(name, route)| Assigner::of(state, name, route));
+        assigners.any(|assigner| matches!(assigner, Assigner::Source | Assigner::Changing))
+    }
+
+    fn writers<'a>(&self, state: &'a State) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
         let context = |options: &RouteOptions| Contexts::parse(&options.schema_context).map(|contexts| contexts.target);
-        let routes = state.routes().iter().filter(|(_, route)| {
+        state.routes().iter().filter(move |(_, route)| {
             route.settings.target == self.target.name && context(&route.settings.options) == context(&self.options)
-        });
-        routes.filter_map(|(name, _)| View::of(state, name)).flat_map(|view| view.importing).collect()
+        })
+    }
+
+    /// Whether both clusters use the same ids, because they have the same registry and context.
+    pub fn is_one_registry(&self) -> bool {
+        Contexts::parse(&self.options.schema_context).is_ok_and(|contexts| contexts.source == contexts.target)
+            && registry::is_shared(&self.source.properties, &self.target.properties)
     }
 
     /// Another route between the same clusters that translates the ids of this context of the source.

@@ -74,7 +74,7 @@ async fn check_all(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Res
     let (of_clusters, of_records, of_topics, of_plan, of_groups, of_coverage, of_reverse, ()) = tokio::try_join!(
         check_clusters(checker, route),
         check_records(checker, route, &plan.topics),
-        check_topics(server, checker, route, &plan.topics),
+        check_topics(server, checker, route, plan),
         check_plan(server, route, plan),
         unselected::check(checker, route, plan),
         coverage::for_switch(checker, route, plan),
@@ -153,12 +153,13 @@ async fn check_topics(
     server: &Server,
     checker: &Checker,
     route: &RouteName,
-    moving: &BTreeSet<TopicName>,
+    plan: &SwitchPlan,
 ) -> Result<Vec<Condition>, RequestError> {
+    let moving = &plan.topics;
     let (markers, settings, schemas, own) = tokio::try_join!(
         markers::check(checker, route, moving).map(Ok),
         settings::check(checker, route, moving),
-        schemas::check(checker, route, moving).map(Ok),
+        schemas::check(checker, route, plan).map(Ok),
         own_topics::check(server, route, moving.is_empty())
     )?;
     let mut conditions = Vec::from_iter(markers.into_iter().chain(settings).chain(schemas).chain(own));

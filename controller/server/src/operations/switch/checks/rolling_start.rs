@@ -15,7 +15,7 @@ use leader::base::lookup;
 use leader::clusters::probes::TIMEOUT;
 use model::condition::{Code, Condition};
 use model::switch::Neighbours;
-use model::switch::rolling::{ClusterTopic, Selection, unsupported};
+use model::switch::rolling::{ClusterTopic, Selection, remedy_for_unsupported, unsupported};
 use model::table::{Feature, Presence, State, SwitchPlan};
 use model::topology::Topology;
 
@@ -80,7 +80,7 @@ impl View {
         let both = Vec::from_iter([name, &plan.back].into_iter().filter_map(|name| state.routes().get_key_value(name)));
         for (name, route) in &both {
             if let Some(option) = unsupported(&route.settings) {
-                let remedy = "change that with `route update`, or stop the applications and switch without --rolling";
+                let remedy = remedy_for_unsupported(&route.settings);
                 refuse(format!("route {name} has {option}, which a rolling switch does not support"), remedy);
             }
         }
