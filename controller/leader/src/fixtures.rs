@@ -152,7 +152,7 @@ pub async fn lead_mirror(clusters: (FakeCluster, FakeCluster), settings: RouteSe
     lead_as(config, SlowLog::new(), clusters, settings).await
 }
 
-async fn lead_as(
+pub async fn lead_as(
     config: LeaderConfig,
     log: Arc<dyn CommandLog>,
     clusters: (FakeCluster, FakeCluster),

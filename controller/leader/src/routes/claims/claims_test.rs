@@ -7,12 +7,13 @@ use kafka_core::client::offsets::GroupOffset;
 use kafka_core::error::ErrorKind;
 use model::command_log::LocalLog;
 use model::condition::Code;
+use model::table::command::Release;
 use model::table::{AssignmentState, EventKind, LeaderClaim};
 use tokio::time::timeout;
 
 use super::*;
 use crate::LeaderConfig;
-use crate::fixtures::{Fleet, GROUP, Worker, clusters, id, lead, lead_over, route, settings, stored, topic};
+use crate::fixtures::{Fleet, GROUP, Worker, clusters, id, lead, lead_as, lead_over, route, settings, stored, topic};
 
 /// One partition and one worker, which has claimed the partition at offset 7.
 struct Scene {
@@ -187,6 +188,30 @@ async fn the_next_leader_completes_a_started_claim() {
     let scene = Scene { fleet: lead_over(log, clusters, settings()).await, worker };
     scene.until_stored(2, 7).await;
     scene.until_ended().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_lease_delays_the_claim_of_a_lost_partition_but_not_of_a_released_one() {
+    let lease = Duration::from_secs(50);
+    for (is_released, expected) in [(false, lease), (true, LeaderConfig::default().lease)] {
+        let config = LeaderConfig { lease, ..LeaderConfig::default() };
+        let log = Arc::new(LocalLog::new(FleetId::new("f").unwrap()));
+        let scene = Scene::in_fleet(lead_as(config, log, clusters(&[("a", 1)]), settings()).await).await;
+        scene.worker.stop();
+        scene.pause().await;
+        if is_released {
+            let partition = id("a", 0);
+            let is_releasing =
+                |state: &State| matches!(state.partitions()[&partition].assignment, AssignmentState::Releasing { .. });
+            scene.fleet.until(is_releasing).await;
+            scene.propose(Command::Released(vec![Release { partition, epoch: Epoch(1), clean: false }])).await;
+        }
+        scene.until_stored(2, 7).await;
+        let claimed_at = Instant::now();
+        scene.until_ended().await;
+        let took = claimed_at.elapsed();
+        assert!((expected..expected + CHECK_INTERVAL * 3).contains(&took), "{took:?} instead of {expected:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

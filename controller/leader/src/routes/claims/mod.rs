@@ -19,6 +19,8 @@
 //!   commit of a previous owner.
 //! - A commit of the lost owner can arrive after the claim. Therefore the claim is checked again, and repeated if
 //!   necessary.
+//! - A lost owner that cannot read the claim copies for up to a lease. After an unclean release, only the last requests
+//!   of the owner can still arrive, so a long lease does not delay that claim.
 //! - The table contains the complete progress, so another leader can continue.
 
 mod check;
@@ -53,6 +55,8 @@ use view::{Open, View};
 const CLAIM_AFTER: Duration = Duration::from_secs(1);
 /// How often pending claims are checked. A worker checks and stores offsets once a second.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a claim must stand after an unclean release, at most. This is the default lease.
+const RELEASED_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How often ended claims are checked. A worker that was paused during a commit may store the offset an hour later.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a claim is attempted for a partition that is being removed. An unreachable cluster must not block the
@@ -184,6 +188,7 @@ impl RouteClaims {
     fn ends(&mut self, open: &[Open], found: Result<Vec<ClaimStatus>, Error>) -> Vec<ClaimEnd> {
         let now = Instant::now();
         let found = found.unwrap_or_else(|error| vec![ClaimStatus::Failed(error); open.len()]);
+        let lease = self.context.config.lease;
         let mut ends = Vec::new();
         let mut last_error = None;
         for (open, found) in open.iter().zip(found) {
@@ -206,9 +211,10 @@ impl RouteClaims {
                 }
             };
             seen.stands_since = stands.and(seen.stands_since.or(Some(now)));
+            let wait = if open.is_released { lease.min(RELEASED_WAIT_MAX) } else { lease };
             let outcome = match stands {
                 Some(ClaimOutcome::NothingStored) if open.is_leaving => stands,
-                Some(_) if lasted(seen.stands_since, now, self.context.config.lease) => stands,
+                Some(_) if lasted(seen.stands_since, now, wait) => stands,
                 None if open.is_leaving && lasted(seen.since, now, GIVE_UP_AFTER) => Some(ClaimOutcome::GivenUp),
                 _ => None,
             };

@@ -2,7 +2,7 @@
 
 use common::config::ClusterConfig;
 use common::ids::{Epoch, RoutePartition};
-use model::table::{Cause, ClaimBegin, DesiredState, LeaderClaim, State};
+use model::table::{AssignmentState, Cause, ClaimBegin, DesiredState, LeaderClaim, State, UnassignedReason};
 
 use crate::driver::Incarnation;
 
@@ -24,6 +24,8 @@ pub(super) struct Open {
     pub has_ended: bool,
     /// Whether the row is deleted when its claim ends.
     pub is_leaving: bool,
+    /// Whether the last owner has reported that it no longer copies the partition.
+    pub is_released: bool,
 }
 
 impl View {
@@ -38,7 +40,9 @@ impl View {
             let epoch = row.epoch;
             if let Some(claim) = row.leader_claim {
                 let is_leaving = matches!(state.desired_state(id), DesiredState::Stop(Cause::Removed, _));
-                open.push(Open { partition: id.clone(), epoch, has_ended: claim == LeaderClaim::Ended, is_leaving });
+                let is_released = row.assignment == AssignmentState::Unassigned(UnassignedReason::Unclean);
+                let has_ended = claim == LeaderClaim::Ended;
+                open.push(Open { partition: id.clone(), epoch, has_ended, is_leaving, is_released });
             } else if state.is_to_be_claimed(id, row) {
                 owed.push(ClaimBegin { partition: id.clone(), planned_on: epoch });
             }
