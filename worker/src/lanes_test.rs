@@ -411,8 +411,12 @@ fn group_members_hold_partitions_with_any_commit_interval<L: Tested>() {
     world.commit_interval = Duration::from_secs(10);
     world.start(1);
     world.run_for(Duration::from_secs(11));
-    let member =
-        kafka_core::client::admin::GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() };
+    let member = kafka_core::client::admin::GroupMember {
+        member_id: "m".into(),
+        instance_id: None,
+        client_id: "c".into(),
+        host: "h".into(),
+    };
     world.source.set_members(GROUP, vec![member]);
     fill(&world, 0, 10..20);
     world.run_until("it is held", |world| world.held(0).is_some());

@@ -160,7 +160,7 @@ async fn the_offsets_of_a_removed_route_are_deleted_as_soon_as_that_is_possible(
     let fleet = lead((source, target), RouteSettings { accept_foreign_offsets: true, ..settings() }).await;
     let _owner = fleet.worker(0).await;
     fleet.until_all_assigned(1).await;
-    let member = GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() };
+    let member = GroupMember { member_id: "m".into(), instance_id: None, client_id: "c".into(), host: "h".into() };
     fleet.source.set_members(GROUP, vec![member]);
     propose(&fleet, Command::RemoveRoute { route: route(), keep_offsets: false }).await;
     fleet.until(|state| state.routes().is_empty()).await;

@@ -222,7 +222,12 @@ fn a_worker_that_was_suspended_before_a_commit_reads_the_committed_offset_again(
 #[test]
 fn nothing_is_committed_in_a_group_with_members() {
     let rig = rig();
-    let member = GroupMember { member_id: "m".into(), client_id: "mirrormaker".into(), host: "/127.0.0.1".into() };
+    let member = GroupMember {
+        member_id: "m".into(),
+        instance_id: None,
+        client_id: "mirrormaker".into(),
+        host: "/127.0.0.1".into(),
+    };
     rig.source.set_members("g", vec![member]);
     let outcome = rig.claim(1, 1, StartPosition::Earliest);
     assert_eq!(outcome, Outcome::Blocked(Reason::GroupHasMembers));
@@ -335,8 +340,10 @@ fn a_partition_with_an_unreadable_offset_stops_although_others_get_responses() {
 #[test]
 fn one_call_serves_several_routes_and_a_group_with_members_blocks_only_its_own() {
     let rig = rig();
-    rig.source
-        .set_members("busy", vec![GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() }]);
+    rig.source.set_members(
+        "busy",
+        vec![GroupMember { member_id: "m".into(), instance_id: None, client_id: "c".into(), host: "h".into() }],
+    );
     let claim = |(group, start): (&str, StartPosition)| {
         let mut request = rig.request(1, start, RequestKind::Claim);
         Arc::make_mut(&mut request.assignment).route = Arc::new(RouteConfig { group: group.to_owned(), ..route() });

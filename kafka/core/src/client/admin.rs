@@ -213,6 +213,26 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(groups.iter().map(|group| self.group_members(group)).collect())
     }
 
+    /// Like `group_members`, but also notices the members of a streams group (KIP-1071), which only its state shows.
+    fn has_members(&self, group: &str) -> Result<bool, Error> {
+        if !self.group_members(group)?.is_empty() {
+            return Ok(true);
+        }
+        Ok(self.list_groups()?.iter().any(|listed| listed.name == group && listed.has_members))
+    }
+
+    /// Removes members from distinct groups (KIP-345). Succeeds for a member that has left. One that still runs joins
+    /// again after its next heartbeat. Needs Kafka 2.4.
+    fn remove_members(&self, _members: &[(String, Vec<GroupMember>)]) -> Result<Vec<Result<(), Error>>, Error> {
+        Err(Error::new(ErrorKind::Unsupported, "the cluster does not remove members from groups"))
+    }
+
+    /// For distinct groups: whether an unfinished transaction has sent an offset for one of these partitions (KIP-447).
+    /// Brokers before Kafka 2.5 do not show such offsets.
+    fn has_pending_offsets(&self, groups: &[(String, Vec<TopicPartition>)]) -> Result<Vec<Result<bool, Error>>, Error> {
+        Ok(vec![Ok(false); groups.len()])
+    }
+
     /// Returns the groups of all types that the client may describe.
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error>;
 
@@ -398,6 +418,8 @@ pub struct ListedGroup {
     /// Whether the group's state is neither `Empty` nor `Dead`. It is false if the broker reports no group states, as
     /// before Kafka 2.6.
     pub has_members: bool,
+    /// Whether it has never had a member, as when its consumers use `assign()`.
+    pub is_simple: bool,
 }
 
 /// How a group keeps its progress.
@@ -443,9 +465,11 @@ pub struct ActiveProducer {
 }
 
 /// A live member of a consumer group.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GroupMember {
     pub member_id: String,
+    /// The `group.instance.id` of a static member.
+    pub instance_id: Option<String>,
     pub client_id: String,
     /// The host from which the member connects.
     pub host: String,

@@ -179,6 +179,7 @@ impl ClusterAdmin for FakeAdmin {
             name: name.clone(),
             group_type: GroupType::Consumer,
             has_members: !group.members.is_empty(),
+            is_simple: group.members.is_empty(),
         });
         Ok(groups.collect())
     }

@@ -126,7 +126,8 @@ fn a_group_with_members_or_denied_takes_no_offsets() {
     let cluster = FakeCluster::new("c");
     cluster.create_topic("a", 1);
     let mut store = group_store(&cluster, "g");
-    let member = GroupMember { member_id: "1".into(), client_id: "mm".into(), host: "/127.0.0.1".into() };
+    let member =
+        GroupMember { member_id: "1".into(), instance_id: None, client_id: "mm".into(), host: "/127.0.0.1".into() };
     cluster.set_members("g", vec![member.clone()]);
     assert_eq!(store.commit(&[(topic_partition("a", 0), offset(5))]).unwrap_err().kind, ErrorKind::GroupHasMembers);
     let admin = FakeAdmin::new(cluster.clone());
@@ -143,7 +144,7 @@ fn a_group_is_deleted_with_its_offsets_unless_it_has_members() {
     cluster.create_topic("a", 1);
     cluster.set_group_offset("g", "a", 0, offset(1));
     let admin = FakeAdmin::new(cluster.clone());
-    let member = GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() };
+    let member = GroupMember { member_id: "m".into(), instance_id: None, client_id: "c".into(), host: "h".into() };
     cluster.set_members("g", vec![member]);
     assert_eq!(admin.delete_group("g").unwrap_err().kind, ErrorKind::GroupHasMembers);
     cluster.set_members("g", vec![]);

@@ -56,7 +56,7 @@ pub async fn take_over(
     let from = group.clone();
     let cluster = source.name.clone();
     let request = move |admin: &dyn ClusterAdmin| {
-        if !admin.group_members(&from)?.is_empty() {
+        if admin.has_members(&from)? {
             return Ok(None);
         }
         let offsets = admin.group_offsets(&from)?;

@@ -99,6 +99,7 @@ mod tests {
     fn clients_are_distinct_and_bounded() {
         let member = |number: usize| GroupMember {
             member_id: number.to_string(),
+            instance_id: None,
             client_id: format!("app-{}", number / 2),
             host: "/10.0.0.1".to_owned(),
         };

@@ -1,4 +1,4 @@
-//! Lists, describes, deletes and joins groups.
+//! Lists, describes, deletes and joins groups, and removes their members.
 //!
 //! A `Query` is a request about one group, and `query_one` sends it to the group's coordinator. Only descriptions
 //! are batched; elsewhere `queries` has one element. A response that lacks the group gives `omitted_error`.
@@ -12,8 +12,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use common::ids::TopicName;
 use kafka_core::client::admin::{GroupMember, GroupType, ListedGroup};
 use kafka_core::error::{Error, ErrorKind};
-use kafka_protocol::ResponseError::{GroupIdNotFound, MemberIdRequired};
+use kafka_protocol::ResponseError::{GroupIdNotFound, MemberIdRequired, UnknownMemberId};
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerProtocolSubscription, DeleteGroupsRequest,
     DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse, JoinGroupRequest, JoinGroupResponse,
@@ -32,6 +33,8 @@ use crate::wire::messages::Versioned;
 
 /// The default of the brokers' `group.min.session.timeout.ms`.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
+/// From this version on, a LeaveGroup request has a list of members.
+const LEAVE_MEMBERS_VERSION: i16 = 3;
 
 impl Versioned for ListGroupsRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=5;
@@ -51,7 +54,7 @@ impl Versioned for JoinGroupRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 2..=5;
 }
 impl Versioned for LeaveGroupRequest {
-    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=4;
 }
 
 /// Lists the groups of all brokers. Fails if any broker fails, because each one knows only the groups that it
@@ -80,6 +83,7 @@ pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
         name: group.group_id.to_string(),
         group_type: group_type(&group.group_type, &group.protocol_type),
         has_members: !["", "Empty", "Dead"].contains(&group.group_state.as_str()),
+        is_simple: group.protocol_type.is_empty(),
     });
     Ok(groups.collect())
 }
@@ -111,6 +115,11 @@ pub(super) fn members(pool: &Pool, groups: &[&str]) -> Vec<Result<Vec<GroupMembe
     members.collect()
 }
 
+pub(super) fn remove_members(pool: &Pool, groups: &[(String, Vec<GroupMember>)]) -> Vec<Result<(), Error>> {
+    let queries = Vec::from_iter(groups.iter().map(|(group, members)| Leave { group, members }));
+    query_all(pool, &queries, deadline_after(READ_TIMEOUT))
+}
+
 pub(super) fn delete(pool: &Pool, group: &str) -> Result<(), Error> {
     query_one(pool, Delete(group), deadline_after(READ_TIMEOUT))
 }
@@ -134,7 +143,8 @@ pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), E
     };
     // The member leaves even if the join has timed out. The coordinator may have added it, and would then reject offset
     // commits from outside the group.
-    let left = query_one(pool, Leave { group, member }, deadline_after(READ_TIMEOUT));
+    let members = &[GroupMember { member_id: member.to_string(), ..GroupMember::default() }];
+    let left = query_one(pool, Leave { group, members }, deadline_after(READ_TIMEOUT));
     joined.and(left)
 }
 
@@ -166,8 +176,9 @@ impl Query for DescribeClassic<'_> {
 
     fn results(queries: &[&Self], response: DescribeGroupsResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
         let groups = response.groups.iter().map(|group| {
-            let members =
-                group.members.iter().map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host));
+            let members = group.members.iter().map(|entry| {
+                member(&entry.member_id, entry.group_instance_id.as_deref(), &entry.client_id, &entry.client_host)
+            });
             let classic =
                 ClassicGroup { has_protocol_type: !group.protocol_type.is_empty(), members: members.collect() };
             let is_dead = group.group_state.as_str() == "Dead";
@@ -198,8 +209,9 @@ impl Query for DescribeConsumer<'_> {
 
     fn results(queries: &[&Self], response: ConsumerGroupDescribeResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
         let groups = response.groups.iter().map(|group| {
-            let members =
-                group.members.iter().map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host));
+            let members = group.members.iter().map(|entry| {
+                member(&entry.member_id, entry.instance_id.as_deref(), &entry.client_id, &entry.client_host)
+            });
             (group.group_id.as_str(), exists(group.error_code, &group.error_message).map(|_| Vec::from_iter(members)))
         });
         in_order(queries.iter().map(|query| query.0), groups)
@@ -279,27 +291,35 @@ impl Query for Join<'_> {
 
 struct Leave<'a> {
     group: &'a str,
-    member: StrBytes,
+    members: &'a [GroupMember],
 }
 
 impl Query for Leave<'_> {
     type Request = LeaveGroupRequest;
     type Output = ();
-    const ACTION: &'static str = Join::ACTION;
-    const ACL_OPERATION: &'static str = Join::ACL_OPERATION;
+    const ACTION: &'static str = "removing a member of";
+    const ACL_OPERATION: &'static str = "Read";
 
     fn group(&self) -> &str {
         self.group
     }
 
-    fn request(queries: &[&Self], _: i16) -> Self::Request {
-        Self::Request::default()
-            .with_group_id(str_bytes(queries[0].group).into())
-            .with_member_id(queries[0].member.clone())
+    fn request(queries: &[&Self], version: i16) -> Self::Request {
+        let Leave { group, members } = queries[0];
+        let request = Self::Request::default().with_group_id(str_bytes(group).into());
+        if version < LEAVE_MEMBERS_VERSION {
+            return request.with_member_id(str_bytes(members.first().map_or("", |member| &member.member_id)));
+        }
+        let identity = |member: &GroupMember| match &member.instance_id {
+            Some(instance) => MemberIdentity::default().with_group_instance_id(Some(str_bytes(instance))),
+            None => MemberIdentity::default().with_member_id(str_bytes(&member.member_id)),
+        };
+        request.with_members(members.iter().map(identity).collect())
     }
 
     fn results(_: &[&Self], response: LeaveGroupResponse, _: i16) -> Vec<Result<(), Error>> {
-        vec![check_code(response.error_code)]
+        let codes = [response.error_code].into_iter().chain(response.members.iter().map(|member| member.error_code));
+        vec![codes.filter(|code| *code != UnknownMemberId.code()).try_for_each(check_code)]
     }
 }
 
@@ -316,8 +336,13 @@ fn exists(code: i16, message: &Option<StrBytes>) -> Result<bool, Error> {
     if code == GroupIdNotFound.code() { Ok(false) } else { check_code_and_message(code, message).map(|()| true) }
 }
 
-fn member(id: &str, client_id: &str, host: &str) -> GroupMember {
-    GroupMember { member_id: id.to_owned(), client_id: client_id.to_owned(), host: host.to_owned() }
+fn member(id: &str, instance_id: Option<&str>, client_id: &str, host: &str) -> GroupMember {
+    GroupMember {
+        member_id: id.to_owned(),
+        instance_id: instance_id.map(str::to_owned),
+        client_id: client_id.to_owned(),
+        host: host.to_owned(),
+    }
 }
 
 #[cfg(test)]

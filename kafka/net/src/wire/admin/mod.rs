@@ -212,6 +212,14 @@ impl ClusterAdmin for WireAdmin {
         unless_cluster_failed(&self.0, groups::members(&self.0, &groups))
     }
 
+    fn remove_members(&self, members: &[(String, Vec<GroupMember>)]) -> Result<Vec<Result<(), Error>>, Error> {
+        unless_cluster_failed(&self.0, groups::remove_members(&self.0, members))
+    }
+
+    fn has_pending_offsets(&self, groups: &[(String, Vec<TopicPartition>)]) -> Result<Vec<Result<bool, Error>>, Error> {
+        unless_cluster_failed(&self.0, offsets::find_pending(&self.0, groups))
+    }
+
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         groups::list(&self.0)
     }

@@ -9,6 +9,7 @@ use common::offsets::{LeaderEpoch, NextOffset};
 use kafka_core::client::admin::GroupOffsets;
 use kafka_core::client::offsets::{GroupOffset, OffsetStore};
 use kafka_core::error::{Error, ErrorKind};
+use kafka_protocol::ResponseError::UnstableOffsetCommit;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
@@ -34,6 +35,8 @@ const COMMIT_OFFSETS_MAX: usize = 500;
 const COMMIT_BYTES_MAX: usize = 256 << 10;
 /// The size of a record in `__consumer_offsets` without its strings, rounded up.
 const STORED_OFFSET_BYTES: usize = 64;
+/// The first version of OffsetFetch with `RequireStable`.
+const REQUIRE_STABLE_VERSION: i16 = 7;
 
 /// An offset with its group and partition.
 type CommitEntry<'a> = (&'a str, &'a TopicPartition, GroupOffset);
@@ -47,13 +50,15 @@ impl OffsetStore for WireOffsets {
         for (group, partition) in keys {
             groups.entry(group).or_default().insert(partition);
         }
-        let fetches: Vec<_> =
-            groups.iter().map(|(group, partitions)| OffsetFetch { group, partitions: Some(partitions) }).collect();
+        let fetches: Vec<_> = groups
+            .iter()
+            .map(|(group, partitions)| OffsetFetch { group, partitions: Some(partitions), requires_stable: false })
+            .collect();
         let outcomes = coordinators::query_all(&self.0, &fetches, deadline(STORE_TIMEOUT, groups.len()));
         let mut results = Vec::with_capacity(keys.len());
         for ((group, partitions), outcome) in groups.iter().zip(&outcomes) {
             match outcome {
-                Ok(fetched) => results.extend(fetched.iter().map(|FetchedOffset { topic, index, offset }| {
+                Ok(fetched) => results.extend(fetched.iter().map(|FetchedOffset { topic, index, offset, .. }| {
                     ((*group, (topic.as_str(), *index)), offset.clone())
                 })),
                 Err(error) => {
@@ -92,16 +97,31 @@ impl OffsetStore for WireOffsets {
 
 /// Returns all committed offsets of each group. The group names must be distinct.
 pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Vec<Result<GroupOffsets, Error>> {
-    let fetches: Vec<_> = groups.iter().map(|group| OffsetFetch { group, partitions: None }).collect();
+    let fetches: Vec<_> =
+        groups.iter().map(|group| OffsetFetch { group, partitions: None, requires_stable: false }).collect();
     let offsets = |fetched: Vec<FetchedOffset>| {
         let mut offsets = Vec::with_capacity(fetched.len());
-        for FetchedOffset { topic, index, offset } in fetched {
+        for FetchedOffset { topic, index, offset, .. } in fetched {
             offsets.extend(topic_partition(&topic, index).zip(offset?));
         }
         Ok(offsets)
     };
     let outcomes = coordinators::query_all(pool, &fetches, deadline(timeout, groups.len()));
     outcomes.into_iter().map(|outcome| offsets(outcome?)).collect()
+}
+
+/// A request for all partitions would omit one whose first offset is pending.
+pub(super) fn find_pending(pool: &Pool, groups: &[(String, Vec<TopicPartition>)]) -> Vec<Result<bool, Error>> {
+    let groups = Vec::from_iter(groups.iter().map(|(group, partitions)| (group, BTreeSet::from_iter(partitions))));
+    let fetches = groups.iter().map(|(group, all)| OffsetFetch { group, partitions: Some(all), requires_stable: true });
+    let has_pending = |fetched: Vec<FetchedOffset>| {
+        if fetched.iter().any(|one| one.is_pending) {
+            return Ok(true);
+        }
+        fetched.into_iter().try_for_each(|one| one.offset.map(drop)).map(|()| false)
+    };
+    let outcomes = coordinators::query_all(pool, &Vec::from_iter(fetches), deadline(READ_TIMEOUT, groups.len()));
+    outcomes.into_iter().map(|outcome| has_pending(outcome?)).collect()
 }
 
 /// Commits offsets for groups. The result of a group is the first error of its partitions.
@@ -156,6 +176,8 @@ fn deadline(timeout: Duration, groups: usize) -> Instant {
 struct OffsetFetch<'a> {
     group: &'a str,
     partitions: Option<&'a BTreeSet<&'a TopicPartition>>,
+    /// The same for all groups of a request.
+    requires_stable: bool,
 }
 
 /// The committed offset of one partition in an OffsetFetch response.
@@ -164,6 +186,8 @@ struct FetchedOffset {
     topic: WireName,
     index: i32,
     offset: Result<Option<GroupOffset>, Error>,
+    /// Whether the error is that an unfinished transaction has a newer offset.
+    is_pending: bool,
 }
 
 impl Versioned for OffsetFetchRequest {
@@ -206,7 +230,8 @@ macro_rules! offsets_in {
                             Err(error.context(action).with_acl_hint("Describe"))
                         }
                     };
-                    fetched.push(FetchedOffset { topic: topic.name.clone(), index, offset });
+                    let is_pending = partition.error_code == UnstableOffsetCommit.code();
+                    fetched.push(FetchedOffset { topic: topic.name.clone(), index, offset, is_pending });
                 }
             }
             fetched
@@ -226,15 +251,17 @@ impl Query for OffsetFetch<'_> {
     }
 
     fn request(queries: &[&Self], version: i16) -> Self::Request {
+        let requires_stable = queries[0].requires_stable && version >= REQUIRE_STABLE_VERSION;
+        let request = Self::Request::default().with_require_stable(requires_stable);
         if version < Self::FIRST_BATCHED_VERSION {
-            let request = Self::Request::default().with_group_id(str_bytes(queries[0].group).into());
+            let request = request.with_group_id(str_bytes(queries[0].group).into());
             return request.with_topics(topics_of!(queries[0], OffsetFetchRequestTopic));
         }
         let group = |fetch: &&Self| {
             let group = OffsetFetchRequestGroup::default().with_group_id(str_bytes(fetch.group).into());
             group.with_topics(topics_of!(fetch, OffsetFetchRequestTopics))
         };
-        Self::Request::default().with_groups(queries.iter().map(group).collect())
+        request.with_groups(queries.iter().map(group).collect())
     }
 
     fn results(
