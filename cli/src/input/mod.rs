@@ -5,6 +5,7 @@ pub mod other_tools;
 pub mod pasted;
 pub mod properties;
 pub mod properties_file;
+pub mod question;
 pub mod route_options;
 pub mod start;
 pub mod unique_keys;

@@ -2,10 +2,13 @@
 //!
 //! In a shifted topic, offset 1,040 at west is offset 40 at east.
 
+mod exact;
 mod failovers;
 mod standby;
+mod stops;
+mod whole;
 
-use replisome_tests::sites::Side::{East, West};
+use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::Sites;
 use serde_json::Value;
 
@@ -13,6 +16,12 @@ const ALL: usize = usize::MAX;
 
 fn home(sites: &Sites, route: &str, group: &str) -> Value {
     sites.json(&format!("group describe --route {route} {group}"))["home"].take()
+}
+
+#[track_caller]
+fn move_exactly(sites: &Sites, group: &str, to: Side) {
+    let moved = sites.json(&format!("group move {group} --to {to} --exact"));
+    assert!(moved[0]["state"] == "moved" && moved[0]["exact"] == true, "{moved}");
 }
 
 #[test]

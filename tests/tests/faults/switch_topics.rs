@@ -73,8 +73,9 @@ fn three_services_move_one_by_one_and_one_moves_back() {
         BTreeMap::from(["include", "groups", "on_delete", "start"].map(|key| (key, route[key].clone())))
     };
 
-    let refused = fleet.cli(&["route", "switch", "move", "--topic", "service-a"]);
-    refused.expect(4, &["service-audit: also reads topics that stay: service-b", "--accept split-groups"]);
+    let tried = fleet.cli(&["route", "switch", "move", "--topic", "service-a", "--dry-run"]);
+    let stays = "service-audit: stays at cluster west until its other topics are switched: service-b";
+    assert!(tried.contains(stays) && !tried.contains("split-groups"), "{tried}");
     fleet.cli(&["route", "switch", "move", "--topic", "nothing"]).expect(3, &["does not copy topic nothing"]);
     here.delete_group("service-audit");
     let has_audit = || fleet.cli(&["group", "list"]).stdout.contains("service-audit");

@@ -7,7 +7,7 @@ use common::ids::{ClusterName, RouteName, TopicName};
 use model::table::{Risk, SwitchPlan};
 use proto::v1::Route;
 
-#[derive(clap::Args)]
+#[derive(clap::Args, Default)]
 pub struct SwitchArgs {
     /// Name of the route
     #[arg(required_unless_present_any = ["from", "to"], conflicts_with_all = ["from", "to"])]

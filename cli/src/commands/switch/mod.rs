@@ -18,6 +18,7 @@ mod observe;
 mod older_fleet;
 mod report;
 mod select;
+mod topics;
 
 use futures_util::future::try_join_all;
 use model::switch::request::Validity;
@@ -31,6 +32,7 @@ use select::Selected;
 
 pub use args::SwitchArgs;
 pub use observe::{dry_run, observe_route};
+pub use topics::switch_topics;
 
 pub async fn switch(mut fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
     check_leader(&fleet).await?;

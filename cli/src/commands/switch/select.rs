@@ -118,10 +118,14 @@ pub async fn with_plan(
 
 /// `--from` takes no `--back`, so each route keeps the reverse route of its earlier switches.
 fn reverse_name(args: &SwitchArgs, route: &Route, all: &[Route]) -> String {
-    let is_partner = |other: &&Route| other.way_back_of == route.name || other.name == route.way_back_of;
-    let partner = all.iter().find(is_partner).filter(|_| args.name.is_none()).map(|partner| partner.name.clone());
+    let partner = if args.name.is_none() { partner(route, all).map(|partner| partner.name.clone()) } else { None };
     let in_progress = route.switches.first().map(|switch| switch.back.clone());
     let given = args.back.as_ref().map(ToString::to_string);
     let rolling = units::given(route.rolling_with.clone());
     given.or(rolling).or(in_progress).or(partner).unwrap_or_else(|| reverse::default_name(&route.name))
+}
+
+/// The other route of its earlier switches.
+pub fn partner<'a>(route: &Route, all: &'a [Route]) -> Option<&'a Route> {
+    all.iter().find(|other| other.way_back_of == route.name || other.name == route.way_back_of)
 }

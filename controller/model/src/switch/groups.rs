@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use common::command;
 use common::plural::{counted, counted_with, grouped, listed};
+use common::shell::Command;
 use common::states::GroupState;
+use common::streams::is_internal_topic;
 use proto::v1::{self, GroupOffset};
 
 use super::observation::{Listing, Observation, covers};
 use crate::condition::{Code, Condition, Effect};
-use crate::table::SwitchPlan;
+use crate::table::{Risk, SwitchPlan};
 
 #[derive(Clone, Debug)]
 pub(super) struct Groups {
@@ -18,7 +20,8 @@ pub(super) struct Groups {
     /// How long ago they were read, and why they are not read now.
     pub age: Option<Duration>,
     pub unread: Option<String>,
-    /// The name of the route's target.
+    /// The names of the route's clusters.
+    source: String,
     target: String,
 }
 
@@ -33,9 +36,16 @@ pub(super) struct Group {
     pub is_unsupported: bool,
     /// In the topics of the switch.
     pub offsets: Vec<v1::GroupOffset>,
-    /// Its other topics: those that the route goes on copying, and those that it does not copy.
-    pub staying: BTreeSet<String>,
-    pub left_out: Vec<String>,
+    /// Its other topics: those that the route goes on copying, and those whose offsets no route syncs.
+    staying: BTreeSet<String>,
+    left_out: Vec<String>,
+    /// The topics of any route with which it stays at the source.
+    kept_by: BTreeSet<String>,
+    has_members: bool,
+    /// Whether it belongs to a Kafka Streams application whose internal topics are switched.
+    moves_state: bool,
+    /// How many records it would skip that applications have written to one-way topics at the target of a rolling switch.
+    skipped_max: u64,
     role: Role,
     /// What the leader advises if it is in use, ahead or held.
     remedy: String,
@@ -48,10 +58,10 @@ enum Role {
     Moves,
     /// The same although it has members at the source, because it cannot have a home of its own.
     LeavesMembers,
-    /// It has members at the source, which stays its home. They may be sessions of killed consumers, so its offsets must
-    /// reach the target nevertheless.
+    /// The source stays its home, because it has members or further topics there. It may have been stopped for the switch,
+    /// so its offsets must reach the target nevertheless.
     Stays,
-    /// It stays at the end of a rolling switch, for which no consumer stops.
+    /// It stays with members that do not stop: at the end of a rolling switch, or if only some of its topics are switched.
     KeepsRunning,
     /// The target is its home already.
     HasMoved,
@@ -72,10 +82,15 @@ impl Observation {
         behind.filter(|group| !group.is_unsupported)
     }
 
-    /// The groups whose home stays the source, because they have members there.
+    /// The groups whose home stays the source.
     pub fn staying_groups(&self) -> BTreeSet<String> {
         let staying = self.groups().filter(|group| matches!(group.role, Role::Stays | Role::KeepsRunning));
         staying.map(|group| group.name.clone()).collect()
+    }
+
+    /// The groups whose home becomes the target, with their offsets.
+    pub fn moving_groups(&self) -> impl Iterator<Item = (&String, &[GroupOffset])> {
+        self.groups().filter(|group| group.role == Role::Moves).map(|group| (&group.name, &group.offsets[..]))
     }
 
     /// Says what groups skip because the target had it before the route began.
@@ -97,7 +112,7 @@ impl Observation {
 
     /// Why the groups are not ready. `before` is the previous observation.
     pub(super) fn group_obstacle(&self, before: &Self) -> Option<String> {
-        let behind: Vec<&String> = self.groups_left().map(|group| &group.name).collect();
+        let behind = BTreeSet::from_iter(self.groups_left().map(Group::name_with_trouble));
         if !behind.is_empty() {
             return Some(format!("the offsets of these groups are not at the target yet: {}", listed(behind)));
         }
@@ -113,47 +128,50 @@ impl Observation {
 
 impl Groups {
     pub fn of(listing: &Listing, plan: &SwitchPlan) -> Self {
-        // The other route of the pair syncs the offsets in these.
+        // A leader of an earlier release counts these as left out, although the other route of the pair syncs them.
         let elsewhere = listing.topics.iter().filter(|topic| topic.switched || topic.rolling);
         let elsewhere = BTreeSet::from_iter(elsewhere.map(|topic| &topic.topic));
         let ends_rolling = listing.moving_topics(plan).any(|topic| topic.rolling);
-        let target = listing.route.target.clone();
+        let is_rolling = !listing.route.rolling_with.is_empty();
+        let v1::Route { source, target, .. } = &listing.route;
+        // In a rolling switch, a group can have a row from each of the two routes.
+        let mut uncovered = BTreeMap::<&String, BTreeSet<String>>::new();
+        for row in &listing.groups.groups {
+            let topics = row.offsets.iter().map(|offset| &offset.topic).filter(|topic| !covers(plan, topic));
+            uncovered.entry(&row.name).or_default().extend(topics.cloned());
+        }
         let mut all = Vec::new();
-        for group in &listing.groups.groups {
-            let (offsets, mut staying): (Vec<_>, Vec<_>) =
-                group.offsets.iter().cloned().partition(|offset| covers(plan, &offset.topic));
-            if offsets.is_empty() && !staying.is_empty() {
+        for row in &listing.groups.groups {
+            let offsets = Vec::from_iter(row.offsets.iter().filter(|offset| covers(plan, &offset.topic)).cloned());
+            if offsets.is_empty() && !row.offsets.is_empty() {
                 continue;
             }
-            let role = if !group.home.is_empty() && group.home == target {
-                Role::HasMoved
-            } else if !group.has_members_at_source || plan.now || plan.rolling {
-                Role::Moves
-            } else if !group.move_refusal.is_empty() {
-                Role::LeavesMembers
-            } else if ends_rolling {
-                Role::KeepsRunning
-            } else {
-                Role::Stays
-            };
-            if !role.needs_offsets() {
-                // Its home has all its topics, whichever way they are copied.
-                staying.clear();
-            }
-            all.push(Group {
-                name: group.name.clone(),
-                state: GroupState::parse(&group.state).unwrap_or(GroupState::Failing),
-                trouble: group.trouble.clone(),
-                is_unsupported: group.is_unsupported,
+            let one_way = offsets.iter().filter(|offset| !elsewhere.contains(&offset.topic));
+            let mut group = Group {
+                name: row.name.clone(),
+                state: GroupState::parse(&row.state).unwrap_or(GroupState::Failing),
+                trouble: row.trouble.clone(),
+                is_unsupported: row.is_unsupported,
+                staying: uncovered[&row.name].clone(),
+                left_out: row.left_out.iter().filter(|topic| !elsewhere.contains(topic)).cloned().collect(),
+                kept_by: BTreeSet::new(),
+                has_members: row.has_members_at_source,
+                moves_state: offsets.iter().any(|offset| is_internal_topic(&row.name, &offset.topic)),
+                skipped_max: if is_rolling { one_way.map(|offset| offset.preexisting_offsets).sum() } else { 0 },
                 offsets,
-                staying: staying.into_iter().map(|offset| offset.topic).collect(),
-                left_out: group.left_out.iter().filter(|topic| !elsewhere.contains(topic)).cloned().collect(),
-                role,
-                remedy: group.remedy.clone(),
-            });
+                role: Role::Moves,
+                remedy: row.remedy.clone(),
+            };
+            if !row.home.is_empty() && row.home == *target {
+                group.role = Role::HasMoved;
+            } else if !plan.now && !plan.rolling {
+                group.choose_role(row, plan, ends_rolling);
+            }
+            all.push(group);
         }
         let unread = listing.groups.unread.get(&listing.route.name).cloned();
-        Self { all, age: listing.groups.age_ms.map(Duration::from_millis), unread, target }
+        let age = listing.groups.age_ms.map(Duration::from_millis);
+        Self { all, age, unread, source: source.clone(), target: target.clone() }
     }
 }
 
@@ -164,6 +182,38 @@ impl Role {
 }
 
 impl Group {
+    /// For a planned switch away from its home. A group moves with the last of its topics.
+    fn choose_role(&mut self, row: &v1::Group, plan: &SwitchPlan, ends_rolling: bool) {
+        let can_stay = !row.home.is_empty() && row.move_refusal.is_empty();
+        let may_be_split = !self.has_members && plan.accepted.contains(&Risk::SplitGroups);
+        if can_stay && !self.moves_state && !may_be_split {
+            self.kept_by = self.staying.iter().chain(&row.unswitched_topics).cloned().collect();
+        }
+        self.role = if !self.has_members {
+            if self.kept_by.is_empty() { Role::Moves } else { Role::Stays }
+        } else if !row.move_refusal.is_empty() {
+            Role::LeavesMembers
+        } else if ends_rolling || !self.kept_by.is_disjoint(&self.staying) {
+            Role::KeepsRunning
+        } else {
+            Role::Stays
+        };
+    }
+
+    /// Whether it cannot stay with the topics that the route goes on copying.
+    pub fn is_split(&self) -> bool {
+        self.role.needs_offsets() && !self.staying.is_empty() && self.kept_by.is_empty()
+    }
+
+    fn name_with_trouble(&self) -> String {
+        let Self { name, trouble, .. } = self;
+        if self.state == GroupState::Copying && !trouble.is_empty() {
+            format!("{name} ({trouble})")
+        } else {
+            name.clone()
+        }
+    }
+
     /// Whether some offsets are still to be translated. The state shows only the most severe finding.
     pub fn is_behind(&self) -> bool {
         self.has_own_state(GroupState::Copying) || self.offsets.iter().any(|offset| offset.target_offset.is_none())
@@ -178,11 +228,22 @@ impl Group {
 }
 
 pub(super) fn split(observed: &Observation) -> Vec<Condition> {
+    let Some(Groups { all, target, .. }) = &observed.groups else { return Vec::new() };
     let check = |group: &Group| {
         let detail = format!("also reads topics that stay: {}", listed(&group.staying));
-        Condition::failed(Code::SplitGroups, detail, "add them to --topic").about([&group.name])
+        let remedy = if group.moves_state {
+            let command = group_move(group, &observed.route, target).and("--with-topics");
+            format!("move this Streams application with its internal topics: {command}")
+        } else {
+            "add them to --topic".to_owned()
+        };
+        Condition::failed(Code::SplitGroups, detail, remedy).about([&group.name])
     };
-    observed.groups().filter(|group| !group.staying.is_empty()).map(check).collect()
+    all.iter().filter(|group| group.is_split()).map(check).collect()
+}
+
+fn group_move(group: &Group, route: &str, target: &str) -> Command {
+    command!("replisome group move {} --route {} --to {}", group.name, route, target)
 }
 
 /// One line for the groups with the same finding, the most severe ones first.
@@ -194,8 +255,9 @@ pub(super) fn conditions(observed: &Observation, lacks_source: bool, unread_boun
     // The check of the source has the details of its outage or denial.
     let outage = lacks_source.then_some("the source cannot be checked");
     let mut found: BTreeMap<(Effect, String), Condition> = BTreeMap::new();
+    let mut named = BTreeSet::new();
     for group in &groups.all {
-        let mut conditions = Vec::from_iter(of_role(group, &observed.route, &groups.target));
+        let mut conditions = Vec::from_iter(of_role(group, &observed.route, groups));
         if group.role.needs_offsets() {
             conditions.extend(findings(group, outage, unread_bound));
         }
@@ -204,7 +266,10 @@ pub(super) fn conditions(observed: &Observation, lacks_source: bool, unread_boun
         }
         for condition in conditions {
             let key = (condition.code.rule().effect(condition.state), condition.detail.clone());
-            found.entry(key).or_insert(condition).scope.names.push(group.name.clone());
+            let is_new = named.insert((key.clone(), &group.name));
+            if is_new {
+                found.entry(key).or_insert(condition).scope.names.push(group.name.clone());
+            }
         }
     }
     // The last sync can have succeeded just before the outage, and groups can have committed since.
@@ -217,7 +282,7 @@ pub(super) fn conditions(observed: &Observation, lacks_source: bool, unread_boun
     conditions
 }
 
-fn of_role(group: &Group, route: &str, target: &str) -> Option<Condition> {
+fn of_role(group: &Group, route: &str, Groups { source, target, .. }: &Groups) -> Option<Condition> {
     Some(match group.role {
         Role::Moves => return None,
         Role::LeavesMembers => Condition::failed(
@@ -225,8 +290,17 @@ fn of_role(group: &Group, route: &str, target: &str) -> Option<Condition> {
             "has members at the source; what they read after the switch is read again at the target",
             "stop them first",
         ),
+        Role::Stays | Role::KeepsRunning if !group.kept_by.is_empty() => {
+            let detail =
+                format!("stays at cluster {source} until its other topics are switched: {}", listed(&group.kept_by));
+            if group.has_members {
+                return Some(Condition::ok(Code::GroupsStayed, detail));
+            }
+            let remedy = format!("to start it at cluster {target} earlier: {}", group_move(group, route, target));
+            Condition::failed(Code::GroupsStayed, detail, remedy)
+        }
         Role::Stays | Role::KeepsRunning => {
-            let command = command!("replisome group move {} --route {} --to {}", group.name, route, target);
+            let command = group_move(group, route, target);
             let remedy = format!("stop them, and before they start at the target: {command}");
             Condition::failed(Code::GroupsStayed, "has members at the source, which stays its home", remedy)
         }
@@ -235,7 +309,7 @@ fn of_role(group: &Group, route: &str, target: &str) -> Option<Condition> {
             "moved to the target, but in use or ahead at the source",
             &group.remedy,
         ),
-        Role::HasMoved => Condition::ok(Code::GroupsBehind, "at home at the target"),
+        Role::HasMoved => Condition::ok(Code::GroupsBehind, format!("at home at cluster {target}")),
     })
 }
 
@@ -267,6 +341,11 @@ fn findings(group: &Group, outage: Option<&str>, unread_bound: &str) -> Vec<Cond
         let unread = counted_with(grouped(missing), "unread record", ["is", "are"]);
         let detail = format!("{unread_bound}{unread} not at the target");
         conditions.push(Condition::failed(Code::UnreadRecords, detail, ""));
+    }
+    if group.skipped_max > 0 && !is_in_use {
+        let records = counted(grouped(group.skipped_max), "record");
+        let detail = format!("would skip up to {records} that only the target has, before the first copies");
+        conditions.push(Condition::failed(Code::UnreadRecords, detail, "read those with another group first"));
     }
     if group.state == GroupState::Failing {
         conditions.push(Condition::failed(
@@ -359,7 +438,7 @@ mod tests {
         assert_eq!(observed(moved, false, false).group_obstacle(&before), None);
         assert_eq!(
             conditions(&before, false, ""),
-            [Condition::ok(Code::GroupsBehind, "at home at the target").about(["g"])]
+            [Condition::ok(Code::GroupsBehind, "at home at cluster east").about(["g"])]
         );
     }
 
@@ -372,6 +451,35 @@ mod tests {
         let listing = listing(Lag::ZERO, vec![skipping; 2]);
         let text = Observation::of(&listing, &plan(false, &[])).preexisting_records().unwrap();
         assert!(text.starts_with("groups skip 7 offsets that the target had in west.a "), "{text}");
+    }
+
+    #[test]
+    fn a_reader_stays_with_its_other_topics_and_a_streams_application_gets_its_command() {
+        for (topic, has_members, is_split) in
+            [("a", true, false), ("a", false, false), ("g-x-repartition", false, true)]
+        {
+            let mut reader = v1::Group { has_members_at_source: has_members, ..running() };
+            reader.offsets[0].topic = topic.into();
+            reader.offsets.push(GroupOffset { topic: "b".into(), ..Default::default() });
+            let plan = SwitchPlan { topics: [topic.parse().unwrap()].into(), ..plan(false, &[]) };
+            let observed = Observation::of(&listing(Lag::ZERO, vec![reader]), &plan);
+            let remedies = Vec::from_iter(split(&observed).into_iter().map(|found| found.remedy));
+            assert_eq!(remedies.len(), usize::from(is_split), "{topic}");
+            assert!(remedies.iter().all(|remedy| remedy.ends_with("--with-topics`")), "{remedies:?}");
+            assert_eq!(observed.staying_groups().is_empty(), is_split);
+            assert_eq!(observed.groups_left().count(), 0);
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_rolling_switch_stops_for_records_that_the_target_had_first_and_names_a_group_once() {
+        let mut skipping = group("g", "synced", 50, 0);
+        skipping.offsets[0].preexisting_offsets = 7;
+        let mut listing = listing(Lag::ZERO, vec![skipping; 2]);
+        listing.route.rolling_with = "r-back".into();
+        let found = conditions(&Observation::of(&listing, &plan(false, &[])), false, "").remove(0);
+        assert!(found.code == Code::UnreadRecords && found.detail.contains("7 records"), "{found:?}");
+        assert_eq!(found.scope.names, ["g"]);
     }
 
     #[test]

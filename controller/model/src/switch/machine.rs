@@ -183,7 +183,7 @@ impl Machine {
     fn drain(&mut self, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
         // The operator learns about such groups before the wait.
         let splits_groups =
-            observed.groups().any(|group| !group.staying.is_empty()) && !plan.accepted.contains(&Risk::SplitGroups);
+            observed.groups().any(|group| group.is_split()) && !plan.accepted.contains(&Risk::SplitGroups);
         if !plan.now && !splits_groups {
             let unquiet = self.watch_source(observed, now);
             if let Some(obstacle) = paused_behind(observed).or(unquiet) {

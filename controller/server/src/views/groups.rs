@@ -10,7 +10,7 @@ use kafka_core::error::{Error, ErrorKind};
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::groups::homes::Homes;
-use leader::routes::groups::{GroupState, GroupStatus, Position, RereadReason, SyncResult, other_copies};
+use leader::routes::groups::{GroupState, GroupStatus, Position, RereadReason, Running, SyncResult, other_copies};
 use model::table::State;
 use proto::v1;
 use tokio::time::Instant;
@@ -42,6 +42,7 @@ pub async fn list(server: &Server, request: v1::ListGroupsRequest) -> Result<v1:
                 homes,
                 sync,
                 without_offsets: request.without_offsets,
+                is_for_switch: request.for_switch,
             });
         }
     }
@@ -132,6 +133,7 @@ struct List<'a> {
     homes: Homes<'a>,
     sync: &'a SyncResult,
     without_offsets: bool,
+    is_for_switch: bool,
 }
 
 impl List<'_> {
@@ -151,9 +153,21 @@ impl List<'_> {
         group.positions.is_empty() || group.positions.iter().any(|position| self.covers(group, position))
     }
 
+    fn unsynced_topics(&self, group: &GroupStatus) -> Vec<String> {
+        self.homes.unsynced_topics(group).iter().map(ToString::to_string).collect()
+    }
+
+    /// Routes that are switched together do not keep each other's groups back.
+    fn unswitched_topics(&self, group: &GroupStatus) -> Vec<String> {
+        let mut topics = self.homes.unswitched_topics(group);
+        topics.retain(|(route, topic)| *route != self.route && !self.homes.is_switching(route, topic));
+        topics.iter().map(|(_, topic)| topic.to_string()).collect()
+    }
+
     fn row(&self, group: &GroupStatus) -> v1::Group {
         let failure = self.sync.failure.as_ref();
-        let left_out: Vec<String> = group.uncopied_topics.iter().map(ToString::to_string).collect();
+        let uncopied: Vec<String> = group.uncopied_topics.iter().map(ToString::to_string).collect();
+        let trouble = failure.map_or_else(|| error_text(group, &uncopied), ToString::to_string);
         let positions = Vec::from_iter(group.positions.iter().filter(|position| self.covers(group, position)));
         let age = if group.home == self.source() { self.sync.age(group, Instant::now()) } else { None };
         let offset = if group.home == self.source() { offset_from_source } else { offset_from_target };
@@ -168,10 +182,11 @@ impl List<'_> {
             route: self.route.to_string(),
             name: group.name.clone(),
             state: state(group, failure).to_owned(),
-            trouble: failure.map_or_else(|| error_text(group, &left_out), ToString::to_string),
+            trouble,
             partitions: positions.len() as u32,
             offsets: if self.without_offsets { Vec::new() } else { positions.into_iter().map(offset).collect() },
-            left_out,
+            left_out: if self.is_for_switch { self.unsynced_topics(group) } else { uncopied },
+            unswitched_topics: if self.is_for_switch { self.unswitched_topics(group) } else { Vec::new() },
             group_type: group.group_type.name().to_owned(),
             age_seconds: age.map(|age| age.as_secs_f64()),
             is_unsupported: failure.is_none()
@@ -223,6 +238,10 @@ fn error_text(group: &GroupStatus, left_out: &[String]) -> String {
     let mut reasons = group.positions.iter().filter_map(|position| position.reread_reason.as_ref());
     match &group.state {
         GroupState::Failing(error) => error.to_string(),
+        _ if group.awaits_partitions => format!("the source lacks its partitions {}", listed(&group.beyond_copy)),
+        _ if group.running[group.home] == Some(Running::Transaction) => {
+            "an unfinished transaction has pending offsets for it".to_owned()
+        }
         _ if group.home == Side::Target => String::new(),
         GroupState::Incomplete => lacking(group.missing(), left_out),
         GroupState::Copying => waiting(group),

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{ALL, home};
 
 /// A route for a shifted topic `PREFIX-orders` of 200 records, of which each group has read 100.
-fn synced(prefix: &str, groups: &[&str]) -> Sites {
+pub(super) fn synced(prefix: &str, groups: &[&str]) -> Sites {
     let topic = &format!("{prefix}-orders");
     let sites = Sites::start();
     sites.create_shifted_topic(topic, 1);

@@ -1,5 +1,5 @@
 //! Decides which offsets of a group are committed or deleted at its *standby*: the cluster that is not its home. The
-//! states of groups, and whether one can move, follow from that decision. It does no I/O.
+//! states of groups, and the standings by which they move, follow from that decision. It does no I/O.
 //!
 //! A `Position` is the committed offset of a group in one partition at home, with its translation.
 
@@ -12,7 +12,7 @@ use kafka_core::client::offsets::GroupOffset;
 use kafka_core::error::{Error, ErrorKind};
 
 use super::memory::{Author, Offsets, SyncedOffsets};
-use super::status::{GroupState, Position};
+use super::status::{GroupState, Position, Standing};
 
 /// With the offset appended, the metadata of a commit that skips purged records and has no other metadata. No later
 /// leader can translate that offset again, so only this tells it from the progress of a consumer at the standby.
@@ -85,8 +85,8 @@ pub(super) struct CommitPlan {
     pub doubted: BTreeSet<TopicPartition>,
     /// The state of the group if the commit succeeds.
     pub state: GroupState,
-    /// Whether one of those leads is still missing.
-    pub is_undecided: bool,
+    /// One for each position, if the commit succeeds.
+    pub standings: Vec<Standing>,
     /// Whether `commits` sets an offset back.
     pub has_rewinds: bool,
     /// Whether commits of someone else stay at the standby.
@@ -112,11 +112,15 @@ pub(super) fn plan(positions: &[Position], standby: &Standby<'_>, rules: Rules) 
     let mut plan = CommitPlan::default();
     let mut rewinds = Offsets::new();
     for position in positions {
-        let Some(translated) = position.next_at_target else { continue };
-        let translated = NextOffset(translated + i64::from(bug::is(Bug::GroupAhead)));
         let partition = position.target.clone();
         let current = standby.current.known.get(&partition);
         let author = current.map(|current| standby.synced.author(&partition, current));
+        let is_own = author.is_none_or(|author| author == Author::Known);
+        let Some(translated) = position.next_at_target else {
+            plan.standings.push(if is_own { Standing::Follows } else { Standing::Unknown });
+            continue;
+        };
+        let translated = NextOffset(translated + i64::from(bug::is(Bug::GroupAhead)));
         if current.is_some_and(|current| current.next_offset > translated) && author != Some(Author::Other) {
             plan.doubted.insert(partition.clone());
         }
@@ -132,31 +136,29 @@ pub(super) fn plan(positions: &[Position], standby: &Standby<'_>, rules: Rules) 
         } else {
             plan.has_home_commits |= standby.synced.home_offset(position) != Some(position.next_at_source);
         }
+        let standing = match &step {
+            Step::InUse => Standing::SetBack,
+            Step::Commit(_) if standby.has_members && author == Some(Author::Other) => Standing::SetBack,
+            Step::Ahead if !is_own => Standing::Ahead,
+            Step::Keep(kept) if !is_own => Standing::Presumed { lead: kept.next_offset.0.abs_diff(translated.0) },
+            Step::Undecided => Standing::Unknown,
+            _ => Standing::Follows,
+        };
+        plan.has_other_commits |= matches!(standing, Standing::Ahead | Standing::SetBack);
+        plan.standings.push(standing);
         match step {
             Step::Current(offset) => _ = plan.current.insert(partition, offset),
-            Step::Commit(offset) => {
-                plan.has_other_commits |= standby.has_members && author == Some(Author::Other);
-                plan.commits.insert(partition, offset);
-            }
+            Step::Commit(offset) => _ = plan.commits.insert(partition, offset),
             Step::Rewind(offset) => _ = rewinds.insert(partition, offset),
             Step::Keep(offset) => {
-                if author == Some(Author::Known) {
+                if is_own {
                     plan.current.insert(partition.clone(), offset);
                 }
                 plan.kept.insert(partition);
             }
-            Step::Undecided => {
-                plan.is_undecided = true;
-                plan.state.escalate(GroupState::Copying);
-            }
-            Step::Ahead => {
-                plan.has_other_commits |= author != Some(Author::Known);
-                plan.state.escalate(GroupState::Ahead);
-            }
-            Step::InUse => {
-                plan.has_other_commits = true;
-                plan.state.escalate(GroupState::InUse);
-            }
+            Step::Undecided => plan.state.escalate(GroupState::Copying),
+            Step::Ahead => plan.state.escalate(GroupState::Ahead),
+            Step::InUse => plan.state.escalate(GroupState::InUse),
             Step::Withheld => plan.state.escalate(GroupState::Failing(unknown_offset_error(&partition))),
         }
     }

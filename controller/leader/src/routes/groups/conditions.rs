@@ -52,36 +52,33 @@ fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
 
     let has_stayed = |group: &&GroupStatus| homes.route.groups_at_target.get(&group.name) == Some(&HomeCause::Stayed);
     let stayed = sync.groups.iter().filter(has_stayed).filter(|group| !group.has_diverged());
-    let detail = format!("groups had members at cluster {target} at the switch, and are still at home there");
+    // While their other topics are not switched, that is where they belong.
+    let stayed = stayed.filter(|group| !homes.is_rolling() && homes.unswitched_topics(group).is_empty());
+    let detail = format!("groups have not moved with the switch, and are still at home at cluster {target}");
     conditions.extend(about(homes, Code::GroupsStayed, &detail, stayed, |group| {
         homes.refusal(group).unwrap_or_else(|| format!("stop the consumers of each, then: {}", homes.move_away(group)))
     }));
     conditions
 }
 
-/// What the list of groups does not show. The cancel of a rolling switch also concerns the groups of the forward route.
-pub fn for_switch(state: &State, syncs: &Syncs, route: &RouteName) -> Option<Condition> {
-    let of_route = |name: &RouteName| standby_only(&Homes::of(state, syncs, name)?, syncs.get(name)?, Side::Source);
-    of_route(route).or_else(|| Some(of_route(state.rolling_of(route)?.0)?.on_route(route)))
-}
-
-fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Option<Condition> {
+pub(super) fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Option<Condition> {
     let listed = sync.groups.iter().filter(|group| !group.has_diverged());
     let groups =
         listed.chain(sync.unlisted.iter()).filter(|group| group.home == home && !group.standby_only.is_empty());
     let detail = format!(
-        "groups have offsets at cluster {} that they lack at their home {}, where those have expired, or were \
-         deleted or never committed",
+        "groups have offsets at cluster {} that they lack at their home {}",
         homes.cluster(home.other()),
         homes.cluster(home)
     );
     about(homes, Code::GroupsOnlyAtStandby, &detail, groups, |group| homes.remedy_if_diverged(group))
 }
 
-/// A group that cannot change its home can only move by being started at the target. So that is no problem.
+/// A group that cannot change its home can only move by being started at the target. So that is no problem. Neither is
+/// one that reads the topics of both directions in both clusters.
 fn diverged(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Vec<Condition> {
     let groups = sync.groups.iter().filter(|group| group.home == home && group.has_diverged());
-    let (movable, others): (Vec<_>, Vec<_>) = groups.partition(|group| homes.refusal(group).is_none());
+    let (movable, others): (Vec<_>, Vec<_>) =
+        groups.partition(|group| !group.lacks_offsets && homes.refusal(group).is_none());
     let standby = homes.cluster(home.other());
     let remedy = |group: &GroupStatus| homes.remedy_if_diverged(group);
     let detail = format!(
@@ -116,7 +113,6 @@ mod tests {
     use model::table::Command;
     use model::table::fixtures::{done, fleet, route};
     use model::table::stored::TARGETS;
-    use model::topology::fixtures::{Table, name};
 
     fn upgraded() -> State {
         let mut state = fleet();
@@ -154,15 +150,5 @@ mod tests {
             ..GroupStatus::new("g", Side::Target)
         };
         assert_eq!(found(&upgraded(), group), []);
-    }
-
-    #[test]
-    fn a_cancel_names_a_group_that_has_offsets_only_at_the_target() {
-        let mut group = GroupStatus::new("g", Side::Source);
-        group.standby_only.insert(Position::translated(70, 50).target);
-        let syncs = Syncs::from([(name("ab"), SyncResult { unlisted: [group].into(), ..SyncResult::default() })]);
-        let condition = for_switch(Table::rolling().state(), &syncs, &name("ba")).unwrap();
-        assert!(condition.is_on_route(&name("ba")));
-        assert!(condition.remedy.contains("group move g --route ab --to b"), "{condition:?}");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! `group move`, the findings and the switch all use this, so none advises what the command would refuse.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
 use common::ids::{ClusterName, RouteName, TopicName};
@@ -10,9 +10,10 @@ use common::reason::Side;
 use common::shell::Command;
 use kafka_core::client::admin::GroupType;
 use model::name_matcher::NameMatcher;
-use model::table::{Route, State};
+use model::table::{self, Route, State};
 
-use crate::routes::groups::{GroupStatus, SyncResult, syncs_topic};
+use super::view::is_switching;
+use crate::routes::groups::{GroupStatus, Part, SyncResult, WholeGroup, syncs_topic};
 
 pub const NEEDS_FORMAT: &str = "moving a group needs data format 15: `replisome controller upgrade-format`";
 
@@ -50,10 +51,7 @@ impl<'a> Homes<'a> {
     }
 
     pub fn cluster(&self, side: Side) -> &'a ClusterName {
-        match side {
-            Side::Source => &self.route.settings.source,
-            Side::Target => &self.route.settings.target,
-        }
+        cluster_of(self.route, side)
     }
 
     pub fn other_cluster(&self, cluster: &ClusterName) -> &'a ClusterName {
@@ -63,6 +61,31 @@ impl<'a> Homes<'a> {
     /// Whether the data format of the fleet has homes.
     pub fn are_stored(&self) -> bool {
         self.state.supports(model::table::Feature::GroupHomes)
+    }
+
+    pub fn is_rolling(&self) -> bool {
+        self.state.rolling_of(self.name).is_some()
+    }
+
+    /// The active routes between the two clusters.
+    pub fn routes(&self) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
+        self.between.iter().copied()
+    }
+
+    /// A group as of the last sync of each route between the two clusters.
+    pub fn whole(&self, name: &str) -> WholeGroup<'a> {
+        let parts = self.routes().filter(|(_, row)| row.settings.groups.is_some()).filter_map(|(route, row)| {
+            let group = self.status(route, name)?;
+            let home = cluster_of(row, group.home);
+            Some(Part {
+                route,
+                home,
+                standby: cluster_of(row, group.home.other()),
+                rolling: row.rolling.as_ref(),
+                group,
+            })
+        });
+        WholeGroup { parts: parts.collect() }
     }
 
     /// The routes between the two clusters whose `--groups` match.
@@ -89,6 +112,35 @@ impl<'a> Homes<'a> {
     pub fn refusal_to(&self, group: &str, to: &ClusterName) -> Option<String> {
         let mut leaving = self.between.iter().filter(|(_, route)| home_of(route, group) != to);
         leaving.find_map(|(name, route)| self.refusal_in(route, self.status(name, group)?))
+    }
+
+    /// Why one of the routes cannot have the group at home at its present standby.
+    pub fn refusal_of(&self, part: &Part<'_>) -> Option<String> {
+        self.refusal_in(&self.state.routes()[part.route], part.group)
+    }
+
+    /// For a group of this route: the topics at its home whose offsets no route between the two clusters syncs.
+    pub fn unsynced_topics<'g>(&self, group: &'g GroupStatus) -> Vec<&'g TopicName> {
+        group.uncopied_topics.iter().filter(|topic| !self.is_synced(group, topic)).collect()
+    }
+
+    /// For a group of this route: its other topics that are copied from its home, each with the route that does so.
+    pub fn unswitched_topics<'g>(&self, group: &'g GroupStatus) -> Vec<(&'a RouteName, &'g TopicName)> {
+        let mut found = Vec::new();
+        for topic in group.uncopied_topics.iter().filter(|topic| self.is_synced(group, topic)) {
+            for (name, _) in self.routes().filter(|(_, route)| route.settings.source == *self.cluster(group.home)) {
+                let row = self.state.topics().get(&(name.clone(), topic.clone()));
+                if row.is_some_and(|row| !row.leaving && !row.switched) {
+                    found.push((name, topic));
+                }
+            }
+        }
+        found
+    }
+
+    /// Whether a planned switch of this topic is in progress.
+    pub fn is_switching(&self, route: &RouteName, topic: &TopicName) -> bool {
+        is_switching(&self.state.routes()[route], topic)
     }
 
     /// A route from a third cluster that may turn out to commit for the group.
@@ -157,13 +209,6 @@ impl<'a> Homes<'a> {
                     .to_owned(),
             );
         }
-        if group.lacks_offsets {
-            return Some(
-                "it reads copies of a route in the opposite direction, whose offsets are not translated back; set those \
-                 with Kafka's tools, and start it without this command"
-                    .to_owned(),
-            );
-        }
         if let Some((other, route)) =
             self.neighbours.iter().find(|(other, route)| self.commits_here(other, route, name))
         {
@@ -186,29 +231,58 @@ impl<'a> Homes<'a> {
                 || self.status(name, group).is_some_and(|status| !status.positions.is_empty()))
     }
 
-    /// A topic of the group that a route copies from its home without its offsets.
+    /// A topic of the group that a route copies from or to its home without its offsets.
     fn unselected_topic<'g>(
         &self,
         home: &ClusterName,
         group: &'g GroupStatus,
     ) -> Option<(&'a RouteName, &'g TopicName)> {
-        if group.uncopied_topics.is_empty() {
-            return None;
-        }
-        for &(name, route) in &self.between {
-            let is_copied = |topic: &&TopicName| {
-                let row = self.state.topics().get(&(name.clone(), (*topic).clone()));
-                row.is_some_and(|row| syncs_topic(self.state, name, topic, row))
-            };
-            if route.settings.source == *home
-                && self.status(name, &group.name).is_none()
-                && let Some(topic) = group.uncopied_topics.iter().find(is_copied)
-                && !selects(route, &group.name)
-            {
-                return Some((name, topic));
-            }
-        }
-        None
+        group.uncopied_topics.iter().find_map(|topic| {
+            let routes = self.syncing(home, topic);
+            let is_selected = routes.iter().any(|route| self.has_group(route, &group.name));
+            if is_selected { None } else { Some((*routes.first()?, topic)) }
+        })
+    }
+
+    fn is_synced(&self, group: &GroupStatus, topic: &TopicName) -> bool {
+        self.syncing(self.cluster(group.home), topic).into_iter().any(|route| self.has_group(route, &group.name))
+    }
+
+    /// The result of a sync spares the compilation of the patterns.
+    fn has_group(&self, route: &RouteName, group: &str) -> bool {
+        self.status(route, group).is_some() || selects(&self.state.routes()[route], group)
+    }
+
+    /// The routes that would sync the offsets in a topic of one of the two clusters.
+    fn syncing(&self, cluster: &ClusterName, topic: &TopicName) -> Vec<&'a RouteName> {
+        let syncing = self.routes().filter_map(|(name, route)| {
+            let source = if route.settings.source == *cluster { topic } else { route.sources.get(topic)? };
+            let row = self.state.topics().get(&(name.clone(), source.clone()))?;
+            syncs_topic(self.state, name, source, row).then_some(name)
+        });
+        syncing.collect()
+    }
+}
+
+/// Changes the home of each group in its routes, with one log entry for the groups that have the same routes.
+pub fn move_commands<'g>(
+    moves: impl IntoIterator<Item = (&'g String, BTreeSet<RouteName>)>,
+    to: &ClusterName,
+) -> Vec<table::Command> {
+    let mut by_routes = BTreeMap::<BTreeSet<RouteName>, BTreeSet<String>>::new();
+    for (group, routes) in moves.into_iter().filter(|(_, routes)| !routes.is_empty()) {
+        by_routes.entry(routes).or_default().insert(group.clone());
+    }
+    by_routes
+        .into_iter()
+        .map(|(routes, groups)| table::Command::MoveGroups { routes, groups, to: to.clone() })
+        .collect()
+}
+
+fn cluster_of(route: &Route, side: Side) -> &ClusterName {
+    match side {
+        Side::Source => &route.settings.source,
+        Side::Target => &route.settings.target,
     }
 }
 
@@ -216,7 +290,7 @@ pub fn home_of<'a>(route: &'a Route, group: &str) -> &'a ClusterName {
     if route.groups_at_target.contains_key(group) { &route.settings.target } else { &route.settings.source }
 }
 
-fn selects(route: &Route, group: &str) -> bool {
+pub fn selects(route: &Route, group: &str) -> bool {
     let matcher = route.settings.groups.as_ref().and_then(|filter| NameMatcher::new(filter).ok());
     matcher.is_some_and(|matcher| matcher.selects(group) != Ok(false))
 }

@@ -20,9 +20,12 @@
 //!   moved: see `orders` and `moves`. Commits of others at the standby are never set back unasked: see `commits`.
 //! - The controllers' Raft state (`context.log`) has only the homes. A new leader reads everything else from Kafka again.
 
+mod activity;
 mod age;
+mod at_switch;
 mod commits;
 mod conditions;
+mod deletions;
 mod group_types;
 pub mod homes;
 mod memory;
@@ -36,6 +39,7 @@ mod recreated;
 mod route_offset_limits;
 mod shared;
 mod status;
+mod stop;
 mod sync;
 pub mod unselected;
 mod view;
@@ -63,21 +67,22 @@ use crate::driver::latest::{Latest, Round};
 use crate::driver::route_errors::RouteErrors;
 use crate::driver::{self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route};
 use age::Ages;
+use homes::Homes;
 use memory::Memory;
 use orders::Orders;
 use shared::SharedTopics;
-use sync::{SyncInput, Syncer};
+use sync::{SyncInput, Synced, Syncer};
 use view::View;
 
-pub use moves::{Move, Verdict};
-pub use orders::{Order, Verdicts};
+pub use at_switch::{for_switch, moves_in_other_routes};
+pub use memory::OffsetsByGroup;
+pub use moves::{Arrival, Decision, Move, Part, WholeGroup};
+pub use orders::{Order, OrderResults, PlacedOrder};
 pub use read::ROUTE_GROUP_PREFIX;
 pub use read::is_of_replisome;
-pub use status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
+pub use status::{GroupState, GroupStatus, Position, RereadReason, Running, Standing, SyncResult, lingers};
 pub use view::other_copies;
 pub(crate) use view::{current_route, syncs_topic};
-
-pub use conditions::for_switch;
 
 /// The interval of syncs.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -93,6 +98,8 @@ struct Shared {
     orders: Orders,
     /// By the name of the route and the revision that added it.
     memories: Mutex<BTreeMap<(RouteName, Revision), SharedMemory>>,
+    /// `Memory::at_switch` for the next sync of a reverse route.
+    switched: Mutex<BTreeMap<RouteName, OffsetsByGroup>>,
 }
 
 type SharedMemory = Arc<Mutex<Memory>>;
@@ -104,6 +111,7 @@ impl Shared {
     }
 
     fn forget_ended_routes(&self, state: &State) {
+        self.switched.lock().retain(|name, _| state.routes().contains_key(name));
         self.memories.lock().retain(|(name, added), _| {
             state.routes().get(name).is_some_and(|route| {
                 route.offsets_since == *added && route.settings.groups.is_some() && !route.switched && !route.leaving
@@ -163,6 +171,16 @@ struct GroupsTask {
     ages: Ages,
 }
 
+impl GroupsTask {
+    /// Whether a switch has left the group at its home because it also reads topics that are not switched.
+    fn stays_with_topics(&self, group: &str) -> bool {
+        let syncs = queries::syncs(&self.results);
+        let state = self.context.log.read();
+        let Some(homes) = Homes::of(&state, &syncs, &self.incarnation.0) else { return false };
+        homes.status(homes.name, group).is_some_and(|status| !homes.unswitched_topics(status).is_empty())
+    }
+}
+
 impl RouteTask for GroupsTask {
     const NAME: &'static str = "groups";
     /// `None` if the route commits no offsets.
@@ -209,6 +227,7 @@ impl RouteTask for GroupsTask {
         let homes = clusters.as_ref().map(|cluster| cluster.name.clone());
         let route_group = view.route_group.clone();
         let log = self.context.log.clone();
+        let shared = self.shared.clone();
         let synced_route = self.incarnation.clone();
         let cancellation = Cancellation::default();
         let _cancel_on_drop = cancellation.on_drop();
@@ -226,6 +245,10 @@ impl RouteTask for GroupsTask {
                         .is_some_and(|now| now.is_running == view.is_running && now.shared == view.shared);
                 if !is_current {
                     return Ok(None);
+                }
+                let switched = shared.switched.lock().remove(&view.route);
+                if let Some(offsets) = switched {
+                    running_syncer.lock().on_switch(offsets);
                 }
                 running_syncer.lock().sync(SyncInput {
                     view: &view,
@@ -248,7 +271,11 @@ impl RouteTask for GroupsTask {
             self.cached_syncer = Some((clusters, syncer));
         }
         let is_complete = result.is_ok();
-        let verdicts = result.as_ref().map(|synced| synced.verdicts.clone()).map_err(Clone::clone);
+        let for_orders = match &result {
+            Ok(Synced { why_incomplete: Some(why), .. }) => Err(why.clone()),
+            Ok(synced) => Ok(synced.result.clone()),
+            Err(error) => Err(format!("the sync of route {route} fails: {error}")),
+        };
         let mut new_homes = result.as_ref().map(|synced| synced.new_homes.clone()).unwrap_or_default();
         if self.commits_groups {
             let result = result.map(|synced| SyncResult {
@@ -262,11 +289,11 @@ impl RouteTask for GroupsTask {
             }));
         }
         let outcome = if is_complete { RoundOutcome::Complete(round.last()) } else { RoundOutcome::Incomplete };
-        orders.respond(route, &verdicts);
+        orders.respond(route, &for_orders);
+        new_homes.source.retain(|group| !self.stays_with_topics(group));
         for home in Side::BOTH {
-            let mut groups = std::mem::take(&mut new_homes[home]);
+            let groups = std::mem::take(&mut new_homes[home]);
             let to = homes[home].clone();
-            groups.retain(|group| !orders.moves.contains_key(group) && !orders.frozen.contains(group));
             if !groups.is_empty() {
                 self.context.propose_or_log(Command::MoveGroups { routes: [route.clone()].into(), groups, to }).await?;
             }

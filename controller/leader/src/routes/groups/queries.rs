@@ -1,6 +1,6 @@
 //! How others read the results of syncs, and request new ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +10,14 @@ use futures_util::future::join_all;
 use kafka_core::error::Error;
 use tokio::time::sleep;
 
-use super::{GroupsTask, Move, Order, Shared, SyncResult};
+use super::{GroupsTask, OffsetsByGroup, Order, PlacedOrder, Shared, SyncResult};
 use crate::LeaderHandle;
+use crate::driver::latest::Latest;
 
 impl LeaderHandle {
     /// The consumer groups whose offsets are kept at the target, by route.
     pub fn groups(&self) -> BTreeMap<RouteName, SyncResult> {
-        self.results::<GroupsTask>().all().into_iter().filter_map(|(route, sync)| Some((route, sync?))).collect()
+        syncs(&self.results::<GroupsTask>())
     }
 
     /// The same for one route.
@@ -39,27 +40,30 @@ impl LeaderHandle {
         tokio::join!(results.refresh(route), of_partner).0?
     }
 
-    /// Starts a sync of each route that prepares a move of these groups, and waits for their verdicts. Keep the order
+    /// Tells a reverse route which offsets the groups had at its source when a planned switch ended.
+    pub fn note_switched_groups(&self, reverse: RouteName, offsets: OffsetsByGroup) {
+        self.shared::<Shared>().switched.lock().insert(reverse, offsets);
+    }
+
+    /// Starts a sync of each route that prepares a move of these groups, and waits for their results. Keep the order
     /// until the table has the new homes. `None` while one of the groups has another order.
-    pub async fn order_move(
-        &self,
-        request: &Move,
-        names: &BTreeSet<String>,
-        routes: &BTreeSet<RouteName>,
-        timeout: Duration,
-    ) -> Option<Arc<Order>> {
-        let order = self.shared::<Shared>().orders.place(request, names, routes)?;
+    pub async fn order_move(&self, order: &Order, timeout: Duration) -> Option<Arc<PlacedOrder>> {
+        let placed = self.shared::<Shared>().orders.place(order)?;
         let results = self.results::<GroupsTask>();
         let start_syncs = async {
-            join_all(routes.iter().map(|route| results.refresh(route))).await;
+            join_all(order.routes.iter().map(|route| results.refresh(route))).await;
             pending::<()>().await;
         };
         tokio::select! {
             biased;
-            () = order.executed() => {}
+            () = placed.executed() => {}
             () = start_syncs => {}
             () = sleep(timeout) => {}
         }
-        Some(order)
+        Some(placed)
     }
+}
+
+pub(super) fn syncs(results: &Latest<Option<SyncResult>>) -> BTreeMap<RouteName, SyncResult> {
+    results.all().into_iter().filter_map(|(route, sync)| Some((route, sync?))).collect()
 }

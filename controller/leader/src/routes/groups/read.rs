@@ -16,7 +16,7 @@ use model::name_matcher::NameMatcher;
 use super::commits::{Lead, StandbyOffsets};
 use super::group_types::{self, CommittedOffsets};
 use super::memory::{GroupMemory, Memory, Offsets};
-use super::status::{GroupState, GroupStatus, Position, RereadReason};
+use super::status::{GroupState, GroupStatus, Position, RereadReason, Running};
 use super::view::View;
 use crate::clusters::Cluster;
 
@@ -138,10 +138,14 @@ impl GroupReader {
             group.set_members(lists);
             match at_home {
                 Ok(at_home) => {
-                    group.set_home_offsets(view, &at_home, now);
+                    group.set_home_offsets(view, &at_home);
+                    if home == Side::Source {
+                        memory.restore_from_switch(name, &group.status.positions, &mut group.memory.synced);
+                    }
                     if let Some(response) = at_standby.filter(|found| found.is_ok() || group.status.is_listed()) {
                         group.set_standby_offsets(view, clusters[home.other()], response);
                     }
+                    group.watch_consumers(lists, now);
                 }
                 Err(error) => group.status.state = GroupState::Failing(error),
             }
@@ -252,12 +256,35 @@ impl Group {
         self.memory.has_run_at_standby |= self.status.has_members_at(self.standby_side());
     }
 
-    fn set_home_offsets(&mut self, view: &View, committed: &CommittedOffsets, now: Instant) {
+    fn watch_consumers(&mut self, lists: &Lists<'_>, now: Instant) {
+        let Self { status, memory, standby, .. } = self;
+        let home = status.home;
+        let at_home = status.positions.iter().map(|position| position.next_at_source);
+        memory.activity[home].update(at_home, status.has_members_at(home), now);
+        if let Some(standby) = standby {
+            let offsets = standby.known.values().chain(standby.extra.values()).map(|offset| offset.next_offset.0);
+            memory.activity[home.other()].update(offsets, status.has_members_at(home.other()), now);
+        }
+        let is_simple = BySide::from_fn(|side| lists.get(side, &status.name).is_some_and(|listed| listed.is_simple));
+        for side in Side::BOTH {
+            let members = status.has_members_at(side).then(|| Running::Members(Vec::new()));
+            status.running[side] = members.or_else(|| memory.activity[side].running(is_simple[side], now));
+        }
+        status.is_simple = is_simple[home];
+        status.last_commit_age = memory.activity[home].last_commit_age(now);
+    }
+
+    fn set_home_offsets(&mut self, view: &View, committed: &CommittedOffsets) {
         let Self { status, memory, .. } = self;
         let home = status.home;
         for (partition, offset) in committed.offsets.iter() {
             // A target topic can have more partitions than its source.
             if home == Side::Target && view.is_beyond_copy(partition) {
+                let is_rolling = view.is_rolling_topic(home, &partition.topic);
+                status.awaits_partitions |= is_rolling;
+                if is_rolling || offset.next_offset.0 > 0 {
+                    status.beyond_copy.insert(partition.clone());
+                }
                 continue;
             }
             let Some(target) = view.counterpart(home, partition) else {
@@ -273,19 +300,19 @@ impl Group {
             });
         }
         status.positions.sort_by(|one, other| one.source.cmp(&other.source));
-        status.lacks_offsets =
-            home == Side::Source && view.has_opposite_topic(home, &status.uncopied_topics.iter().collect());
+        status.lacks_offsets = home == Side::Source && view.lacks_offsets(&status.name, &status.uncopied_topics);
         if status.lacks_offsets {
             status.state = GroupState::Incomplete;
         }
-        let offsets = status.positions.iter().map(|position| position.next_at_source);
-        memory.activity.update(offsets, status.has_members_at(home), now);
         // Another route syncs a switched topic, until it is switched back.
         memory.synced.at_home.retain(|partition, _| view.has_topic(home, &partition.topic));
         memory.synced.at_standby.retain(|partition, _| view.has_topic(home.other(), &partition.topic));
     }
 
     fn set_standby_offsets(&mut self, view: &View, cluster: &Cluster, response: Response) {
+        let side = self.standby_side();
+        let topics = response.iter().flat_map(|all| all.offsets.iter()).map(|(partition, _)| &partition.topic);
+        self.status.uncopied_at_standby = topics.filter(|topic| !view.has_topic(side, topic)).cloned().collect();
         let offsets = match response.and_then(|all| self.standby_offsets(view, cluster, &all)) {
             Ok(offsets) => offsets,
             Err(error) => {
@@ -325,10 +352,7 @@ impl Group {
 
     fn standby_offsets(&self, view: &View, cluster: &Cluster, all: &CommittedOffsets) -> Result<StandbyOffsets, Error> {
         let targets = BTreeSet::from_iter(self.status.positions.iter().map(|position| &position.target));
-        // An application that reads the topics of both directions is at home in both clusters.
-        let topics = all.offsets.iter().map(|(partition, _)| &partition.topic).collect();
-        let has_one_home = !self.status.lacks_offsets && !view.has_opposite_topic(self.standby_side(), &topics);
-        let can_have_extra = has_one_home && self.status.group_type == GroupType::Consumer;
+        let can_have_extra = self.status.group_type == GroupType::Consumer;
         let mut offsets = StandbyOffsets::default();
         for (partition, offset) in all.offsets.iter().cloned() {
             if targets.contains(&partition) {

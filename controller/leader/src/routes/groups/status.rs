@@ -11,7 +11,7 @@ use std::time::Duration;
 use common::by_side::BySide;
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::reason::Side;
-use kafka_core::client::admin::GroupType;
+use kafka_core::client::admin::{GroupMember, GroupType};
 use kafka_core::error::{Error, ErrorKind};
 use logs::translation::group_offset::SkipReason;
 use model::condition::Condition;
@@ -51,12 +51,67 @@ pub struct GroupStatus {
     pub positions: Vec<Position>,
     /// The partitions of the standby in which it has an offset, although it has none at home.
     pub standby_only: BTreeSet<TopicPartition>,
+    /// Whether those were deleted at home on purpose, so that the standby is about to lose them too.
+    pub follows_deletion: bool,
+    /// Whether the standby has commits of someone else, which the route leaves alone.
+    pub has_other_commits: bool,
     /// Whether it is used at the standby, and may have committed at home since that began.
     pub has_conflict: bool,
-    /// The topics in which the group has committed offsets, but which the route does not copy.
+    /// The starts of the syncs that saw that beginning, and the last commit at home.
+    pub diverged_at: Option<std::time::Instant>,
+    pub home_committed_at: Option<std::time::Instant>,
+    /// The topics in which the group has committed offsets at home, but which the route does not sync.
     pub uncopied_topics: BTreeSet<TopicName>,
-    /// Whether one of those was copied from the target, where the group then lacks its offsets.
+    pub uncopied_at_standby: BTreeSet<TopicName>,
+    /// Whether an independent route has copied one of those from the target, and does not sync its offsets back.
     pub lacks_offsets: bool,
+    /// The partitions of the target that a moved group reads, and that the source lacks.
+    pub beyond_copy: BTreeSet<TopicPartition>,
+    /// Whether one of those is in a rolling topic, so that its records will be copied.
+    pub awaits_partitions: bool,
+    /// Only the sync for a move looks for all kinds of signs.
+    pub running: BySide<Option<Running>>,
+    /// Whether it has never had a member at home, and how long ago the leader saw a commit without one.
+    pub is_simple: bool,
+    pub last_commit_age: Option<Duration>,
+    /// The error of a request that changes or confirms the group, if repeating it does not help.
+    pub rejection: Option<Error>,
+}
+
+/// A sign that a group has not stopped at a cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Running {
+    /// Empty unless they were described.
+    Members(Vec<GroupMember>),
+    /// Its members were removed just now.
+    MayRejoin,
+    /// A consumer without membership has committed, or a new leader cannot rule that out.
+    RecentCommit,
+    /// Such a consumer commits rarely. It counts as stopped so long after its last commit.
+    RegularCommits {
+        interval: Duration,
+        wait: Duration,
+    },
+    /// It has committed during the sync.
+    NewCommit,
+    /// An unfinished transaction has sent offsets.
+    Transaction,
+    Unknown(Error),
+}
+
+/// How the offset of a partition at the standby relates to the one at home.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Standing {
+    /// It is absent, or has no progress that the home lacks.
+    Follows,
+    /// The same, although it is greater than the translation. Its author is not known, so a move sets it back.
+    Presumed { lead: u64 },
+    /// Someone else has read further there.
+    Ahead,
+    /// Someone else has committed an offset that is not further.
+    SetBack,
+    /// A translation has not finished.
+    Unknown,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -103,6 +158,7 @@ pub struct Position {
     pub translated_until: Option<i64>,
     /// The group's committed offset at the target.
     pub committed_at_target: Option<i64>,
+    pub standing: Standing,
     /// How many unread records the target lacks and will not get.
     pub missing: u64,
     /// At most so many records after `next_at_target` are read already.
@@ -179,6 +235,18 @@ impl SyncResult {
     }
 }
 
+impl Running {
+    /// Whether it only follows from earlier commits.
+    pub(super) fn is_presumed(&self) -> bool {
+        matches!(self, Self::RecentCommit | Self::RegularCommits { .. })
+    }
+}
+
+/// Whether a member stays in its group after a clean stop: a static member, or a thread of Kafka Streams.
+pub fn lingers(member: &GroupMember) -> bool {
+    member.instance_id.is_some() || member.client_id.contains("-StreamThread-")
+}
+
 impl GroupState {
     /// Of several states that apply, a group shows the most severe one.
     pub(super) fn escalate(&mut self, state: Self) {
@@ -210,9 +278,52 @@ impl GroupStatus {
             state: GroupState::Synced,
             positions: Vec::new(),
             standby_only: BTreeSet::new(),
+            follows_deletion: false,
+            has_other_commits: false,
             has_conflict: false,
+            diverged_at: None,
+            home_committed_at: None,
             uncopied_topics: BTreeSet::new(),
+            uncopied_at_standby: BTreeSet::new(),
             lacks_offsets: false,
+            beyond_copy: BTreeSet::new(),
+            awaits_partitions: false,
+            running: BySide::default(),
+            is_simple: false,
+            last_commit_age: None,
+            rejection: None,
+        }
+    }
+
+    /// The topics of the route in which it has offsets, by their names at this cluster.
+    pub fn topics_at(&self, side: Side) -> BTreeSet<&TopicName> {
+        let mut topics = BTreeSet::from_iter(self.positions.iter().map(|position| &position.at(self.home, side).topic));
+        if side != self.home {
+            topics.extend(self.standby_only.iter().map(|partition| &partition.topic));
+        }
+        topics
+    }
+
+    /// Whether the standby has offsets that the home lacks, and that may still be needed.
+    pub(super) fn has_extra_offsets(&self) -> bool {
+        !self.standby_only.is_empty() && !self.follows_deletion
+    }
+
+    /// Whether the standby has the translations, and no other offset.
+    pub fn has_translated_offsets(&self) -> bool {
+        let is_committed =
+            |one: &Position| one.next_at_target.is_some() && one.next_at_target == one.committed_at_target;
+        self.failure().is_none() && self.standby_only.is_empty() && self.positions.iter().all(is_committed)
+    }
+
+    /// As far as they were described.
+    pub fn members_at(&self, side: Side) -> &[GroupMember] {
+        if let Some(Running::Members(members)) = &self.running[side] { members } else { &[] }
+    }
+
+    pub(super) fn note_rejection(&mut self, error: &Error) {
+        if !error.is_retryable() && error.kind != ErrorKind::GroupHasMembers {
+            self.rejection = Some(error.clone());
         }
     }
 
@@ -235,7 +346,7 @@ impl GroupStatus {
 
     /// Whether it has offsets at home that concern the route, or may have some.
     pub(super) fn is_listed(&self) -> bool {
-        !self.positions.is_empty() || self.lacks_offsets || self.failure().is_some()
+        !self.positions.is_empty() || self.lacks_offsets || self.awaits_partitions || self.failure().is_some()
     }
 
     /// How many unread records the target lacks and will not get.
@@ -272,6 +383,7 @@ impl Position {
             is_exact: false,
             translated_until: None,
             committed_at_target: None,
+            standing: Standing::Unknown,
             missing: 0,
             repeated_max: 0,
             is_held: false,
@@ -301,6 +413,7 @@ impl Position {
             is_exact: true,
             translated_until: Some(offset),
             committed_at_target: Some(translated),
+            standing: Standing::Follows,
             ..Self::new(partition("t"), partition("copy"), offset)
         }
     }

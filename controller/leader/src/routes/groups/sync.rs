@@ -22,15 +22,15 @@ use logs::translation::pair::Pair;
 use model::table::HomeCause;
 use parking_lot::Mutex;
 
-use super::memory::Memory;
-use super::moves::Verdict;
-use super::orders::{RouteOrders, Verdicts};
+use super::memory::{Memory, OffsetsByGroup};
+use super::orders::RouteOrders;
 use super::positions::Requests;
 use super::read::{Group, GroupReader, Lists};
 use super::recreated::RecreatedTopics;
 use super::route_offset_limits::SharedLogs;
 use super::shared::{Limits, OpenTopics, SharedTopics};
 use super::status::{GroupStatus, Position, SyncResult};
+use super::stop::StopCheck;
 use super::view::View;
 use super::write::Writer;
 use crate::clusters::{Cluster, ClusterAccess, Expected};
@@ -67,7 +67,8 @@ pub(super) struct SyncInput<'a> {
 
 pub(super) struct Synced {
     pub result: SyncResult,
-    pub verdicts: Verdicts,
+    /// See `Lists::why_incomplete`.
+    pub why_incomplete: Option<String>,
     /// The groups whose home changes without a command, by their new home.
     pub new_homes: BySide<BTreeSet<String>>,
 }
@@ -99,6 +100,11 @@ impl Syncer {
         }
     }
 
+    /// See `Memory::at_switch`.
+    pub fn on_switch(&self, offsets: OffsetsByGroup) {
+        self.memory.lock().at_switch = offsets;
+    }
+
     /// `None` if the view has become outdated.
     pub fn sync(&mut self, input: SyncInput<'_>) -> Result<Option<Synced>, Error> {
         let SyncInput { view, clusters, orders, is_current, .. } = input;
@@ -111,17 +117,17 @@ impl Syncer {
         let now = Instant::now();
         let lists = Lists::read(view, clusters, &memory)?;
         let mut groups = self.reader.read(view, clusters, &lists, &mut memory, now)?;
-        let verdicts = self.translate_and_commit(input, &lists, &mut groups, now);
-        let followed = groups.iter().filter(|group| self.has_followed_switch(view, &lists, group));
+        let has_committed = self.translate_and_commit(input, &lists, &mut groups, now);
+        let unordered = || groups.iter().filter(|group| !orders.concern(&group.status.name));
+        let followed = unordered().filter(|group| self.has_followed_switch(view, &lists, group));
         let followed_switch = followed.map(|group| group.status.name.clone()).collect();
-        let begun = groups.iter().filter(|group| has_begun_at_target(view, &lists, group));
+        let begun = unordered().filter(|group| has_begun_at_target(view, &lists, group));
         let begun_at_target = BTreeSet::from_iter(begun.map(|group| group.status.name.clone()));
         let mut statuses = self.remember(groups, &mut memory);
         statuses.retain(|status| !begun_at_target.contains(&status.name));
         memory.has_synced |= !view.is_starting;
-        let Some(mut verdicts) = verdicts? else { return Ok(None) };
-        if let Some(why) = lists.why_incomplete(view) {
-            verdicts.extend(orders.moves.keys().map(|group| (group.clone(), Verdict::Waiting(why.clone()))));
+        if !has_committed? {
+            return Ok(None);
         }
         let (groups, unlisted): (Vec<_>, Vec<_>) = statuses.into_iter().partition(GroupStatus::is_listed);
         let target = clusters.target;
@@ -147,30 +153,35 @@ impl Syncer {
             unmoved: self.recreated.check_unmoved(view, target)?,
             ..SyncResult::default()
         };
-        Ok(Some(Synced { result, verdicts, new_homes: BySide { source: followed_switch, target: begun_at_target } }))
+        let new_homes = BySide { source: followed_switch, target: begun_at_target };
+        Ok(Some(Synced { result, why_incomplete: lists.why_incomplete(view), new_homes }))
     }
 
+    /// Returns false if the view has become outdated.
     fn translate_and_commit(
         &mut self,
         input: SyncInput<'_>,
         lists: &Lists<'_>,
         groups: &mut [Group],
         now: Instant,
-    ) -> Result<Option<Verdicts>, Error> {
+    ) -> Result<bool, Error> {
         let SyncInput { view, clusters, orders, is_current, .. } = input;
         let limits = self.translate(input, lists, groups)?;
         let mut shared = self.shared.lock(view);
         shared.publish(limits);
-        let mut verdicts = Verdicts::new();
         for home in Side::BOTH {
             let writer = Writer { view, clusters, lists, orders, standby: home.other(), now };
             let planned = writer.plan(groups, &mut shared)?;
             if !is_current() {
-                return Ok(None);
+                return Ok(false);
             }
-            verdicts.extend(writer.execute(planned, &mut shared)?);
+            writer.execute(planned, &mut shared)?;
         }
-        Ok(Some(verdicts))
+        drop(shared);
+        for side in Side::BOTH {
+            StopCheck { view, orders, cluster: clusters[side], side }.run(groups)?;
+        }
+        Ok(true)
     }
 
     /// Fills in the positions, and returns the route's limits.
@@ -251,14 +262,12 @@ impl Syncer {
     }
 }
 
-/// Whether a group reads a topic that was created at the target, and is unknown at the source. The target was its home
-/// until that topic joined the rolling switch, and must stay so.
+/// Whether only the target of a rolling switch has offsets of a group. A new application has then started there.
 fn has_begun_at_target(view: &View, lists: &Lists<'_>, Group { status, memory, .. }: &Group) -> bool {
     status.home == Side::Source
-        && status.standby_only.iter().any(|partition| view.joined_from_target.contains(&partition.topic))
+        && view.is_rolling
         && lists.why_incomplete(view).is_none()
         && !status.is_listed()
         && !status.has_members_at(Side::Source)
-        && status.uncopied_topics.is_empty()
         && memory.synced.at_standby.is_empty()
 }

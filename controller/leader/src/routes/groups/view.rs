@@ -57,12 +57,11 @@ pub(super) struct View {
     pub recreated: BTreeMap<TopicName, Topic>,
     /// The target topics that other routes write, too.
     pub shared: BTreeMap<TopicName, SharedTarget>,
-    /// The source topics that a route in the opposite direction writes, each with the topic that it reads.
-    pub copies_of_target: BTreeMap<TopicName, TopicName>,
-    /// The source topics whose groups a planned switch is about to move.
-    pub switching: BTreeSet<TopicName>,
-    /// The rolling topics that were created at the target, by their names there.
-    pub joined_from_target: BTreeSet<TopicName>,
+    opposite_routes: Vec<OppositeRoute>,
+    /// The topics of each cluster whose groups a planned switch is about to move away from it.
+    pub switching: BySide<BTreeSet<TopicName>>,
+    /// Whether it is the forward route of a rolling switch.
+    pub is_rolling: bool,
     pub flows: Flows,
 }
 
@@ -73,6 +72,15 @@ pub(super) struct SyncedTopic {
     partitions: u32,
     /// False if it waits, or its target has copies of a deleted topic.
     is_intact: bool,
+    is_rolling: bool,
+}
+
+/// A route from the target to the source that no switch has added.
+struct OppositeRoute {
+    /// The topics of the source that it writes.
+    copies: BTreeSet<TopicName>,
+    /// The groups whose offsets in those topics it syncs back.
+    groups: BTreeSet<String>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -124,9 +132,11 @@ impl View {
             !route.surveyed || others.iter().any(|(_, topic)| topic.waiting.is_none() && !topic.paused);
         links.retain(|link| state.rolling_role(name, &link.own.source.topic) != Some(RollingRole::Reverse));
         let recreated = copied.iter().copied().filter(|(_, topic)| topic.follows_deleted_topic && !route.paused);
-        let joined = copied.iter().filter(|(topic, row)| state.has_joined_from_target(name, topic, row));
         let may_consume_at_target = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
         let switching = copied.iter().map(|&(topic, _)| topic).filter(|topic| is_switching(route, topic));
+        let reverse = route.rolling.as_ref().and_then(|rolling| state.routes().get(&rolling.back));
+        let targets = copied.iter().map(|(_, topic)| &topic.target);
+        let cancelling = targets.filter(|topic| reverse.is_some_and(|reverse| is_switching(reverse, topic)));
         Some(Self {
             route: name.clone(),
             revision: state.revision(),
@@ -147,12 +157,15 @@ impl View {
             has_offset_syncs: settings.engine == Engine::Batches,
             recreated: recreated.map(|(name, topic)| (name.clone(), topic.clone())).collect(),
             sources: copied.iter().map(|&(name, topic)| (topic.target.clone(), name.clone())).collect(),
-            topics: copied.iter().filter_map(|&(name, topic)| Some((name.clone(), SyncedTopic::of(topic)?))).collect(),
+            topics: copied
+                .iter()
+                .filter_map(|&(name, topic)| Some((name.clone(), SyncedTopic::of(route, name, topic)?)))
+                .collect(),
             shared: shared_targets(state, links),
             flows: Flows::of(state, name),
-            copies_of_target: copies_of_target(state, name, route),
-            switching: switching.cloned().collect(),
-            joined_from_target: joined.map(|(_, topic)| topic.target.clone()).collect(),
+            opposite_routes: opposite_routes(state, route),
+            switching: BySide { source: switching.cloned().collect(), target: cancelling.cloned().collect() },
+            is_rolling: route.rolling.is_some(),
         })
     }
 
@@ -210,12 +223,19 @@ impl View {
         })
     }
 
-    /// Whether an independent route in the opposite direction reads or writes one of these topics of a cluster.
-    pub fn has_opposite_topic(&self, side: Side, topics: &BTreeSet<&TopicName>) -> bool {
-        match side {
-            Side::Source => topics.iter().any(|topic| self.copies_of_target.contains_key(*topic)),
-            Side::Target => self.copies_of_target.values().any(|topic| topics.contains(topic)),
-        }
+    pub fn is_rolling_topic(&self, side: Side, name: &TopicName) -> bool {
+        self.topic(side, name).is_some_and(|topic| topic.is_rolling)
+    }
+
+    /// The copied partitions of a topic of this cluster.
+    pub fn partitions(&self, side: Side, name: &TopicName) -> Vec<TopicPartition> {
+        let count = self.topic(side, name).map_or(0, |topic| topic.partitions);
+        (0..count).map(|index| TopicPartition::new(name.clone(), Partition(index))).collect()
+    }
+
+    /// See `GroupStatus::lacks_offsets`. The topics are those of the source.
+    pub fn lacks_offsets(&self, group: &str, topics: &BTreeSet<TopicName>) -> bool {
+        self.opposite_routes.iter().any(|route| !route.copies.is_disjoint(topics) && !route.groups.contains(group))
     }
 
     /// The target of a copied partition.
@@ -242,39 +262,35 @@ impl View {
     }
 }
 
-fn is_switching(route: &Route, topic: &TopicName) -> bool {
+pub(super) fn is_switching(route: &Route, topic: &TopicName) -> bool {
     let mut plans = route.switches.iter().map(|switch| &switch.plan);
     plans.any(|plan| !plan.now && !plan.rolling && (plan.is_whole() || plan.topics.contains(topic)))
 }
 
-/// A group that reads one of these is `Incomplete`. That does not apply to the two routes of a switch as long as one of
-/// them syncs the topic.
-fn copies_of_target(state: &State, name: &RouteName, route: &Route) -> BTreeMap<TopicName, TopicName> {
-    let has_switched_topics = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
-    let is_taken_over =
-        |topic: &TopicName| !route.surveyed || state.topics().contains_key(&(name.clone(), topic.clone()));
-    let mut topics = BTreeMap::new();
-    for (other_name, other) in Topology::of(state).opposite_routes(&route.settings) {
-        if has_switched_topics(name)
-            || has_switched_topics(other_name)
-            || state.rolling_partner(name) == Some(other_name)
-        {
-            continue;
+fn opposite_routes(state: &State, route: &Route) -> Vec<OppositeRoute> {
+    let topology = Topology::of(state);
+    let mut routes = Vec::new();
+    for (name, other) in topology.opposite_routes(&route.settings) {
+        let has_partner = other.settings.way_back_of.is_some()
+            || other.has_outlived_original
+            || state.routes().values().any(|route| route.settings.way_back_of.as_ref() == Some(name));
+        if other.is_active() && other.recovers.is_none() && !has_partner {
+            let copies = other.sources.keys().cloned().collect();
+            routes.push(OppositeRoute { copies, groups: other.groups_at_target.keys().cloned().collect() });
         }
-        let copies = other.sources.iter().filter(|(copy, _)| !(other.switched && is_taken_over(copy)));
-        topics.extend(copies.map(|(copy, original)| (copy.clone(), original.clone())));
     }
-    topics
+    routes
 }
 
 impl SyncedTopic {
-    fn of(topic: &Topic) -> Option<Self> {
+    fn of(route: &Route, name: &TopicName, topic: &Topic) -> Option<Self> {
         let facts = topic.facts?;
         Some(Self {
             target: topic.target.clone(),
             ids: BySide { source: facts.source_topic_id, target: facts.target_topic_id },
             partitions: facts.partitions,
             is_intact: topic.waiting.is_none() && !topic.follows_deleted_topic,
+            is_rolling: route.rolling.as_ref().is_some_and(|rolling| rolling.topics.contains(name)),
         })
     }
 }

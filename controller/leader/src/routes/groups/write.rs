@@ -1,7 +1,7 @@
-//! Executes the decisions of `commits` and `moves` for the groups with one standby. The functions do blocking I/O.
+//! Executes the decisions of `commits` for the groups with one standby. The functions do blocking I/O.
 //!
 //! ```text
-//!   plan ──> read the standby again, confirm the topics ──> plan ──> commit, delete ──> read back for moves
+//!   plan ──> read the standby again, confirm the topics ──> plan ──> commit, delete
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,29 +9,25 @@ use std::time::{Duration, Instant};
 
 use common::by_side::BySide;
 use common::ids::{TopicId, TopicName};
-use common::plural::listed_up_to;
 use common::reason::Side;
-use kafka_core::client::admin::{GroupMember, GroupOffsets, GroupType};
+use kafka_core::client::admin::{GroupOffsets, GroupType};
 use kafka_core::error::{Error, ErrorKind};
 use tracing::{info, warn};
 
 use super::commits::{self, CommitPlan, Commits, Lead, Rules, Standby};
 use super::group_types;
-use super::memory::{Deletion, Offsets};
-use super::moves::{Move, Situation, Verdict};
-use super::orders::{RouteOrders, Verdicts};
+use super::memory::Offsets;
+use super::moves::Move;
+use super::orders::RouteOrders;
 use super::read::{Group, Lists, reread_standby};
 use super::shared::LockedTopics;
-use super::status::{GroupState, GroupStatus, RereadReason};
+use super::status::{GroupState, RereadReason};
 use super::view::View;
 use crate::clusters::Cluster;
 
 /// How often unchanged offsets are committed again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
 const RECOMMIT_INTERVAL: Duration = Duration::from_secs(3_600);
-/// The route may lack the permission to delete.
-const DELETION_BACKOFF: Duration = Duration::from_secs(60);
-const NAMED_MEMBERS_MAX: usize = 3;
 
 pub(super) struct Writer<'a> {
     pub view: &'a View,
@@ -47,7 +43,6 @@ pub(super) struct Planned<'a> {
     group: &'a mut Group,
     rules: Rules,
     plan: CommitPlan,
-    verdict: Option<Verdict>,
 }
 
 impl Writer<'_> {
@@ -56,9 +51,9 @@ impl Writer<'_> {
         let mut groups = Vec::from_iter(groups.iter_mut().filter(is_meant));
         for group in &mut groups {
             if self.view.deletes && group.standby.is_some() {
-                group.memory.watch_deletion(group.status.standby_only.is_empty(), self.now);
+                group.memory.deletions.watch(&group.status, self.now);
             } else {
-                group.memory.deletion = Deletion::Uncertain;
+                group.memory.deletions.interrupt();
             }
         }
         // A commit must not replace a newer offset, and another route may have committed during this round.
@@ -83,15 +78,11 @@ impl Writer<'_> {
         Ok(planned)
     }
 
-    /// Returns the verdicts for the groups that are to move.
-    pub fn execute(&self, mut planned: Vec<Planned<'_>>, shared: &mut LockedTopics<'_>) -> Result<Verdicts, Error> {
+    pub fn execute(&self, mut planned: Vec<Planned<'_>>, shared: &mut LockedTopics<'_>) -> Result<(), Error> {
         self.commit(&mut planned, shared)?;
         self.delete(&mut planned);
         planned.iter_mut().for_each(Planned::set_state);
-        planned.retain(|one| one.verdict.is_some());
-        self.read_back(&mut planned)?;
-        self.confirm_stopped(&mut planned)?;
-        Ok(planned.into_iter().filter_map(|one| Some((one.group.status.name.clone(), one.verdict?))).collect())
+        Ok(())
     }
 
     fn cluster(&self, side: Side) -> &Cluster {
@@ -104,7 +95,7 @@ impl Writer<'_> {
         let is_exact = status.positions.iter().all(|position| position.is_exact);
         let fails_back = status.positions.iter().any(|position| {
             leads.get(&position.target) == Some(&Lead::BeforeFailover)
-                && self.view.switching.contains(&position.source.topic)
+                && self.view.switching.source.contains(&position.source.topic)
         });
         let mut rules = Rules::default();
         if self.view.rewinds && status.home == Side::Source && is_exact {
@@ -115,7 +106,7 @@ impl Writer<'_> {
         } else if follows_home && (self.view.is_running || !status.is_shared()) {
             rules.rewinds = Commits::Known;
         }
-        if follows_home && matches!(memory.deletion, Deletion::Due(at) if at <= self.now) {
+        if follows_home && memory.deletions.due_at().is_some_and(|at| at <= self.now) {
             rules.deletes = Commits::Known;
         }
         // The start offsets of a share group do not expire, and setting one drops the acknowledgements after it.
@@ -131,18 +122,13 @@ impl Writer<'_> {
             // Not even `--rewind-groups` decides between the commits of two clusters for a move.
             rules.rewinds = rules.rewinds.min(Commits::Known);
         }
-        let mut planned = Planned { plan: plan(group, rules), group, rules, verdict: None };
-        planned.remember();
+        let mut planned = Planned { plan: plan(group, rules), group, rules };
+        planned.remember(self.now);
         if self.orders.frozen.contains(&planned.group.status.name) {
             planned.plan.cancel_changes();
         }
         let Some(request) = request else { return planned };
-        let verdict = self.decide(request, &planned);
-        if matches!(verdict, Verdict::Translated { .. }) && !request.is_dry_run {
-            let commits = if request.offsets_from.is_some() { Commits::All } else { Commits::Presumed };
-            let deletes = if keeps_extra_offsets(request, planned.group) { Commits::None } else { commits };
-            planned.replan(Rules { rewinds: commits, deletes, ..rules });
-        } else if request.takes_offsets_from(self.view.cluster(self.standby)) && verdict != Verdict::Unchanged {
+        if request.takes_offsets_from(self.view.cluster(self.standby)) {
             // Only the partitions without an offset get one.
             let mut commits = std::mem::take(&mut planned.plan.commits);
             let standby = planned.group.standby.as_ref();
@@ -150,22 +136,33 @@ impl Writer<'_> {
             planned.plan.cancel_changes();
             planned.plan.commits = commits;
             planned.rules.recommits_unchanged = false;
+        } else if self.overwrites(request, planned.group) {
+            let Group { status, memory, .. } = &mut *planned.group;
+            memory.has_run_at_standby &= status.has_members_at(self.standby);
+            let commits = if request.offsets_from.is_some() { Commits::All } else { Commits::Presumed };
+            // Offsets that may just have expired at the old home are still needed at the new one.
+            let keeps_extra = request.offsets_from.is_none() && memory.deletions.due_at().is_none();
+            planned.replan(Rules {
+                rewinds: commits,
+                deletes: if keeps_extra { Commits::None } else { commits },
+                ..rules
+            });
         }
-        Planned { verdict: Some(verdict), ..planned }
+        planned
     }
 
-    fn decide(&self, request: &Move, Planned { group, plan, .. }: &Planned<'_>) -> Verdict {
-        if let Some(why) = self.lists.why_incomplete(self.view) {
-            return Verdict::Waiting(why);
-        }
-        request.decide(&Situation {
-            route: &self.view.route,
-            home: self.view.cluster(self.standby.other()),
-            standby: self.view.cluster(self.standby),
-            group: &group.status,
-            plan,
-            is_quiet: group.memory.activity.is_quiet(self.now),
-        })
+    /// A move overwrites only once the whole group was found ready. A repair depends on no other route.
+    fn overwrites(&self, request: &Move, Group { status, .. }: &Group) -> bool {
+        let home = self.view.cluster(status.home);
+        let is_requested = if request.to == *home {
+            request.takes_offsets_from(home)
+        } else {
+            self.orders.overwritten.contains(&status.name)
+        };
+        is_requested
+            && !request.is_dry_run
+            && self.lists.why_incomplete(self.view).is_none()
+            && status.positions.iter().all(|position| position.next_at_target.is_some())
     }
 
     /// Offsets also vanish or begin again with their topic. That must not reach the standby, which may be all that is left.
@@ -190,7 +187,7 @@ impl Writer<'_> {
                 })
             };
             if !topics_of(one).iter().all(is_same) {
-                one.group.memory.deletion = Deletion::Uncertain;
+                one.group.memory.deletions.interrupt();
                 one.replan(Rules { rewinds: Commits::None, deletes: Commits::None, ..one.rules });
             }
         }
@@ -225,14 +222,14 @@ impl Writer<'_> {
         let Group { status, memory, .. } = &mut **group;
         for position in &mut status.positions {
             let Some(offset) = plan.commits.get(&position.target) else { continue };
-            if position.committed_at_target.is_none() {
-                memory.activity.on_use(self.now);
+            match position.committed_at_target {
+                Some(current) if current == offset.next_offset.0 => continue,
+                Some(_) => memory.deletions.on_change(&position.target.topic, self.now),
+                None => memory.deletions.on_use(self.now),
             }
-            memory.has_run_at_standby &= position.committed_at_target == Some(offset.next_offset.0);
+            memory.activity[self.standby].on_sync();
+            memory.has_run_at_standby = false;
             position.committed_at_target = Some(offset.next_offset.0);
-        }
-        if self.view.deletes && status.standby_only.is_empty() {
-            memory.watch_deletion(true, self.now);
         }
         if status.is_shared() {
             shared.record_commit(&status.name, &plan.commits);
@@ -266,81 +263,16 @@ impl Writer<'_> {
                 Ok(()) => {
                     info!(%route, group = %status.name, %cluster, "offsets that a group lacks at its home deleted");
                     memory.synced.at_standby.retain(|partition, _| !status.standby_only.contains(partition));
-                    memory.deletion = Deletion::Watched(self.now);
                     status.standby_only.clear();
+                    memory.deletions.watch(status, self.now);
                 }
                 Err(error) => {
                     warn!(%route, group = %status.name, %cluster, %error, "offsets of a group not deleted");
-                    memory.deletion = Deletion::Due(self.now + DELETION_BACKOFF);
-                    one.revoke(&error);
+                    memory.deletions.retry_later(self.now);
+                    status.note_rejection(&error);
                 }
             }
         }
-    }
-
-    fn read_back(&self, planned: &mut [Planned<'_>]) -> Result<(), Error> {
-        let is_committed = |one: &&mut Planned<'_>| {
-            matches!(one.verdict, Some(Verdict::Translated { .. })) && !self.request(one).is_dry_run
-        };
-        let mut committed = Vec::from_iter(planned.iter_mut().filter(is_committed));
-        let groups = committed.iter_mut().map(|one| &mut *one.group).collect();
-        reread_standby(self.view, self.cluster(self.standby), self.standby, groups)?;
-        for one in committed {
-            let keeps_extra = keeps_extra_offsets(self.request(one), one.group);
-            let Group { status, memory, standby, .. } = &mut *one.group;
-            let are_equal =
-                status.positions.iter().all(|position| position.committed_at_target == position.next_at_target);
-            if standby.is_some() && are_equal && status.standby_only.is_empty() {
-                memory.has_run_at_standby = false;
-            } else if standby.is_some() && are_equal && keeps_extra {
-                one.verdict = Some(Verdict::Kept);
-            } else {
-                let cluster = self.view.cluster(self.standby);
-                one.verdict =
-                    Some(Verdict::Waiting(format!("cluster {cluster} does not have its translated offsets yet")));
-            }
-        }
-        Ok(())
-    }
-
-    /// A consumer can have started during the sync, and ListGroups shows no members before Kafka 2.6.
-    fn confirm_stopped(&self, planned: &mut [Planned<'_>]) -> Result<(), Error> {
-        let home = self.standby.other();
-        let cluster = self.view.cluster(home);
-        let leaving = Vec::from_iter(planned.iter_mut().filter(|one| self.request(one).to != *cluster));
-        if leaving.is_empty() {
-            return Ok(());
-        }
-        let names = Vec::from_iter(leaving.iter().map(|one| one.group.status.name.clone()));
-        let members = self.cluster(home).admin().members_of_groups(&names)?;
-        let offsets = self.cluster(home).fresh().offsets_of_groups(&names)?;
-        for (one, responses) in leaving.into_iter().zip(members.into_iter().zip(offsets)) {
-            match responses {
-                (Ok(members), _) if !members.is_empty() => {
-                    let why = format!("it has members at cluster {cluster}: {}; stop them", clients(&members));
-                    one.verdict = Some(Verdict::Waiting(why));
-                }
-                (Err(error), _) | (_, Err(error)) => one.revoke(&error),
-                (_, Ok(offsets)) if one.is_ready() && self.has_committed(&one.group.status, &offsets) => {
-                    one.verdict = Some(Verdict::Waiting(format!("it still commits at cluster {cluster}")));
-                }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    fn has_committed(&self, status: &GroupStatus, offsets: &GroupOffsets) -> bool {
-        let copied = offsets.iter().filter(|(partition, _)| self.view.has_topic(status.home, &partition.topic));
-        let copied =
-            copied.filter(|(partition, _)| status.home == Side::Source || !self.view.is_beyond_copy(partition));
-        let now = BTreeSet::from_iter(copied.map(|(partition, offset)| (partition, offset.next_offset.0)));
-        now.into_iter().ne(status.positions.iter().map(|position| (&position.source, position.next_at_source)))
-    }
-
-    /// For a group with a verdict.
-    fn request(&self, one: &Planned<'_>) -> &Move {
-        &self.orders.moves[&one.group.status.name]
     }
 }
 
@@ -350,7 +282,7 @@ impl Planned<'_> {
         self.plan = plan(self.group, rules);
     }
 
-    fn remember(&mut self) {
+    fn remember(&mut self, now: Instant) {
         let Group { status, memory, standby, .. } = &mut *self.group;
         if standby.is_none() {
             return;
@@ -362,27 +294,21 @@ impl Planned<'_> {
         memory.doubted = doubted;
         if self.plan.has_other_commits || status.has_members_at(status.home.other()) {
             memory.has_conflict |= self.plan.has_home_commits;
+            memory.diverged_at.get_or_insert(now);
         } else if open.is_empty() {
             memory.has_conflict = false;
+            memory.diverged_at = None;
+        }
+        if self.plan.has_home_commits {
+            memory.home_committed_at = Some(now);
         }
         status.has_conflict = memory.has_conflict;
-    }
-
-    fn is_ready(&self) -> bool {
-        self.verdict.as_ref().is_some_and(Verdict::is_ready)
-    }
-
-    /// Takes back a verdict that a failed request was needed for.
-    fn revoke(&mut self, error: &Error) {
-        if self.is_ready() {
-            let may_pass = error.is_retryable() || error.kind == ErrorKind::GroupHasMembers;
-            let why = error.to_string();
-            self.verdict = Some(if may_pass { Verdict::Waiting(why) } else { Verdict::Refused(why) });
-        }
+        status.diverged_at = memory.diverged_at;
+        status.home_committed_at = memory.home_committed_at;
     }
 
     fn on_failure(&mut self, error: Error) {
-        self.revoke(&error);
+        self.group.status.note_rejection(&error);
         self.plan.deletions.clear();
         if error.kind == ErrorKind::GroupHasMembers {
             self.plan.state = GroupState::InUse;
@@ -392,7 +318,12 @@ impl Planned<'_> {
     }
 
     fn set_state(&mut self) {
-        let status = &mut self.group.status;
+        let Group { status, memory, .. } = &mut *self.group;
+        status.has_other_commits = self.plan.has_other_commits;
+        status.follows_deletion = memory.deletions.due_at().is_some();
+        for (position, standing) in status.positions.iter_mut().zip(&self.plan.standings) {
+            position.standing = *standing;
+        }
         for position in &mut status.positions {
             if self.plan.kept.contains(&position.target) {
                 position.next_at_target = position.committed_at_target;
@@ -404,7 +335,7 @@ impl Planned<'_> {
             }
         }
         status.state.escalate(self.plan.state.clone());
-        if !status.positions.iter().all(|position| position.is_copied) {
+        if status.awaits_partitions || !status.positions.iter().all(|position| position.is_copied) {
             status.state.escalate(GroupState::Copying);
         } else if status.home == Side::Source && status.missing() > 0 {
             status.state.escalate(GroupState::Incomplete);
@@ -417,15 +348,4 @@ fn plan(group: &Group, rules: Rules) -> CommitPlan {
     let has_members = group.status.has_members_at(group.standby_side());
     let standby = Standby { current, synced: &group.memory.synced, leads: &group.leads, has_members };
     commits::plan(&group.status.positions, &standby, rules)
-}
-
-/// Offsets that may just have expired at the old home are still needed at the new one.
-fn keeps_extra_offsets(request: &Move, group: &Group) -> bool {
-    request.offsets_from.is_none() && !matches!(group.memory.deletion, Deletion::Due(_))
-}
-
-fn clients(members: &[GroupMember]) -> String {
-    let clients =
-        members.iter().map(|member| format!("{} on {}", member.client_id, member.host.trim_start_matches('/')));
-    listed_up_to(NAMED_MEMBERS_MAX, BTreeSet::from_iter(clients))
 }

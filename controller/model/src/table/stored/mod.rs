@@ -29,7 +29,8 @@ use super::types::feature::Feature;
 use super::types::switch::{Risk, SwitchPlan};
 
 pub use super::types::format::{
-    FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, RECORD_RULES, SWITCHES, TARGETS, TOKENS, TOPOLOGIES, Unreadable,
+    EVERYDAY, FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, RECORD_RULES, SWITCHES, TARGETS, TOKENS, TOPOLOGIES,
+    Unreadable,
 };
 
 /// The size of a stored item, for the size limit of log entries.

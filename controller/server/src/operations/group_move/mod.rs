@@ -1,33 +1,41 @@
-//! Moves consumer groups to the other cluster of a route.
+//! Moves consumer groups between two clusters.
 //!
 //! ```text
-//!   each route between the two clusters syncs ──> all ready? ──> the table gets the new home ──> one more sync
+//!   each route between them syncs ──> decide ── ready ──> the table gets the new home ──> one more sync
+//!     ^                                 │
+//!     ├── the cluster where the group has really run becomes its home
+//!     └── the next sync overwrites offsets at the destination
 //! ```
 //!
-//! The home changes last, in one log entry for all routes. So an interrupted request has only synced the group, and can be
-//! repeated. A request does not wait for consumers: it says what each group waits for, and the client repeats it.
+//! The destination becomes the home last, in one log entry for all routes. So an interrupted request can be repeated. A
+//! request does not wait for consumers: it says what each group waits for, and the client repeats it.
 
+mod find_route;
 mod outcome;
+mod streams;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::by_side::BySide;
 use common::command;
-use common::ids::RouteName;
+use common::ids::{ClusterName, RouteName};
 use common::states::MoveState;
 use leader::RequestContext;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::clusters::probes::TIMEOUT;
 use leader::routes::coverage::denied_groups;
-use leader::routes::groups::homes::{Homes, NEEDS_FORMAT, home_of};
-use leader::routes::groups::{Move, Verdict};
-use model::table::{Command, Rejection, Risk};
+use leader::routes::groups::homes::{Homes, NEEDS_FORMAT, home_of, move_commands};
+use leader::routes::groups::{GroupStatus, Move, Order, PlacedOrder};
+use model::table::{Rejection, Risk};
 use proto::v1;
 
 use crate::base::{Leadership, Server, parse};
-use outcome::{Outcome, RouteVerdicts};
+use find_route::find_route;
+use outcome::Outcome;
+use streams::InternalTopics;
 
 /// Bounds the size of a log entry.
 const GROUPS_MAX: usize = 1_000;
@@ -41,6 +49,14 @@ struct Mover<'a> {
     route: RouteName,
     request: Move,
     groups: BTreeSet<String>,
+    must_be_exact: bool,
+}
+
+/// The result of one sync of each route.
+struct Round {
+    /// Until it is dropped, no sync commits for the groups that have stopped.
+    order: Option<Arc<PlacedOrder>>,
+    outcomes: Vec<Outcome>,
 }
 
 pub async fn move_groups(server: &Server, request: v1::MoveGroupsRequest) -> Result<v1::MoveGroupsReply, RequestError> {
@@ -49,6 +65,11 @@ pub async fn move_groups(server: &Server, request: v1::MoveGroupsRequest) -> Res
     let routes = mover.with_homes(|homes| mover.check(homes))??;
     let outcomes = if mover.is_other_cluster_lost(&routes).await? {
         let mut outcomes = mover.without_other_cluster().await?;
+        for outcome in outcomes.iter_mut().filter(|one| mover.must_be_exact && one.state == MoveState::Ready) {
+            let why = "the other cluster does not respond, so it can repeat what it has read since its last sync";
+            outcome.revoke(MoveState::Refused, why.to_owned());
+            outcome.row.is_inexact = true;
+        }
         mover.change_homes(&context, &mut outcomes).await?;
         outcomes
     } else {
@@ -65,14 +86,23 @@ impl<'a> Mover<'a> {
         }
         let groups =
             request.groups.iter().map(|group| parse::text("group", group.clone())).collect::<Result<_, _>>()?;
-        let route = parse::name(&request.route)?;
+        let route = parse::filter(&request.route)?;
+        let must_be_exact = request.exact;
         let request = Move {
             to: parse::name(&request.to)?,
             offsets_from: parse::filter(&request.offsets_from)?,
             accepted: request.accept.iter().map(String::as_str).map(parse_risk).collect::<Result<_, _>>()?,
             is_dry_run: request.dry_run,
+            assumes_stopped: request.assume_stopped,
+            removes_members: request.remove_members,
         };
-        Ok(Self { server, leading: server.confirmed().await?, route, request, groups })
+        let leading = server.confirmed().await?;
+        let syncs = leading.handle.groups();
+        let route = match route {
+            Some(route) => route,
+            None => find_route(&leading.handle.state(), &syncs, &groups, &request.to)?,
+        };
+        Ok(Self { server, leading, route, request, groups, must_be_exact })
     }
 
     fn with_homes<T>(&self, read: impl FnOnce(&Homes<'_>) -> T) -> Result<T, RequestError> {
@@ -81,6 +111,11 @@ impl<'a> Mover<'a> {
         let homes =
             Homes::of(&state, &syncs, &self.route).ok_or_else(|| Rejection::UnknownRoute(self.route.clone()))?;
         Ok(read(&homes))
+    }
+
+    /// The cluster that the groups leave.
+    fn other_cluster(&self) -> Result<ClusterName, RequestError> {
+        self.with_homes(|homes| homes.other_cluster(&self.request.to).clone())
     }
 
     /// Refuses what is known before a sync. Returns the routes that select one of the groups.
@@ -123,24 +158,116 @@ impl<'a> Mover<'a> {
         routes: &BTreeSet<RouteName>,
         wait: Duration,
     ) -> Result<Vec<Outcome>, RequestError> {
-        let order = tokio::select! {
-            biased;
-            () = self.leading.over.cancelled() => return Err(RequestError::NotLeading(self.server.why_not_leading())),
-            order = self.leading.handle.order_move(&self.request, &self.groups, routes, wait) => order,
+        let mut order = Order {
+            request: self.request.clone(),
+            groups: self.groups.clone(),
+            routes: routes.clone(),
+            overwritten: BTreeSet::new(),
         };
-        let Some(order) = order else {
-            let why = "another request is moving one of these groups";
-            return Ok(self.groups.iter().map(|group| Outcome::new(group, MoveState::Waiting, why)).collect());
-        };
-        let verdicts = order.verdicts();
-        let mut outcomes = self.with_homes(|homes| {
-            Vec::from_iter(self.groups.iter().map(|group| Outcome::of(homes, &self.request, group, &verdicts)))
-        })?;
+        let mut round = self.decide(&order, wait).await?;
+        order.request.removes_members = false;
+        if self.may_act(&round.outcomes) && round.outcomes.iter().any(|one| !one.reversed_routes.is_empty()) {
+            self.set_homes(context, &round.outcomes, |one| &one.reversed_routes, &self.other_cluster()?).await?;
+            drop(round);
+            round = self.decide(&order, wait).await?;
+        }
+        if self.may_act(&round.outcomes) && round.outcomes.iter().any(Outcome::needs_overwrite) {
+            round = self.overwrite(order, round, wait).await?;
+        }
+        let Round { order, mut outcomes } = round;
         self.change_homes(context, &mut outcomes).await?;
         drop(order);
         self.explain_unknown(&mut outcomes).await?;
         self.sync_again(&mut outcomes).await;
         Ok(outcomes)
+    }
+
+    /// Nothing is changed if a group is refused or unknown.
+    fn may_act(&self, outcomes: &[Outcome]) -> bool {
+        !self.request.is_dry_run && !outcomes.iter().any(Outcome::has_failed)
+    }
+
+    async fn decide(&self, order: &Order, wait: Duration) -> Result<Round, RequestError> {
+        let mut round = self.sync(order, wait).await?;
+        if !self.request.accepted.contains(&Risk::RepeatedRecords) {
+            self.protect_streams_state(&mut round.outcomes).await?;
+        }
+        if self.must_be_exact {
+            round.outcomes.iter_mut().for_each(Outcome::refuse_unless_exact);
+        }
+        Ok(round)
+    }
+
+    async fn sync(&self, order: &Order, wait: Duration) -> Result<Round, RequestError> {
+        let handle = &self.leading.handle;
+        let placed = tokio::select! {
+            biased;
+            () = self.leading.over.cancelled() => return Err(RequestError::NotLeading(self.server.why_not_leading())),
+            placed = handle.order_move(order, wait) => placed,
+        };
+        let Some(placed) = placed else {
+            let why = "another request is moving one of these groups";
+            let outcomes = order.groups.iter().map(|group| Outcome::new(group, MoveState::Waiting, why)).collect();
+            return Ok(Round { order: None, outcomes });
+        };
+        let results = placed.results();
+        let mut syncs = handle.groups();
+        syncs.extend(results.iter().filter_map(|(route, result)| Some((route.clone(), result.clone().ok()?))));
+        let state = handle.state();
+        let homes =
+            Homes::of(&state, &syncs, &self.route).ok_or_else(|| Rejection::UnknownRoute(self.route.clone()))?;
+        let from = homes.other_cluster(&order.request.to);
+        let mut outcomes = Vec::new();
+        for group in &order.groups {
+            let mut outcome = Outcome::of(&homes, &order.request, group, &results);
+            if outcome.state != MoveState::Waiting && !outcome.has_failed() {
+                outcome.internal_topics = InternalTopics::of(&state, &syncs, &homes, group, from);
+            }
+            outcomes.push(outcome);
+        }
+        Ok(Round { order: Some(placed), outcomes })
+    }
+
+    async fn overwrite(&self, mut order: Order, earlier: Round, wait: Duration) -> Result<Round, RequestError> {
+        drop(earlier.order);
+        let groups = earlier.outcomes.iter().filter(|one| one.needs_overwrite());
+        order.overwritten = groups.map(|one| one.row.group.clone()).collect();
+        let mut round = self.decide(&order, wait).await?;
+        // Only the earlier round has seen how far the offsets were set back.
+        for (outcome, earlier) in round.outcomes.iter_mut().zip(earlier.outcomes) {
+            if let Some(arrival) = &mut outcome.arrival {
+                arrival.repeated_max = arrival.repeated_max.max(earlier.repeated_max());
+            }
+        }
+        Ok(round)
+    }
+
+    /// An exactly-once application relies on never seeing a record twice.
+    async fn protect_streams_state(&self, outcomes: &mut [Outcome]) -> Result<(), RequestError> {
+        let is_at_risk = |one: &&mut Outcome| one.repeated_max() > 0 && !one.internal_topics.partitions.is_empty();
+        let at_risk = Vec::from_iter(outcomes.iter_mut().filter(is_at_risk));
+        if at_risk.is_empty() {
+            return Ok(());
+        }
+        let from = self.other_cluster()?;
+        let cluster = lookup::cluster(&self.leading.handle.state(), &from)?;
+        let partitions = at_risk.iter().map(|one| one.internal_topics.partitions.clone()).collect();
+        let found = streams::are_exactly_once(self.server, cluster, partitions).await;
+        for (index, outcome) in at_risk.into_iter().enumerate() {
+            match found.as_ref().map(|found| found[index]) {
+                Ok(false) => {}
+                Ok(true) => {
+                    outcome.refuse_to_repeat("the state of this exactly-once Streams application would stay wrong")
+                }
+                Err(error) if error.is_retryable() => {
+                    outcome.revoke(MoveState::Waiting, format!("its internal topics were not read: {error}"));
+                }
+                Err(error) => {
+                    outcome.refuse_to_repeat(&format!("it may be an exactly-once Streams application ({error})"))
+                }
+            }
+        }
+        Ok(())
     }
 
     /// A cluster does not list a group that it denies, so no sync finds that.
@@ -149,75 +276,90 @@ impl<'a> Mover<'a> {
         if unknown.is_empty() {
             return Ok(());
         }
-        let from = self.with_homes(|homes| homes.other_cluster(&self.request.to).clone())?;
+        let from = self.other_cluster()?;
         let cluster = lookup::cluster(&self.leading.handle.state(), &from)?;
-        let names = Vec::from_iter(unknown.iter().map(|one| one.group.clone()));
+        let names = Vec::from_iter(unknown.iter().map(|one| one.row.group.clone()));
         let denied = self.server.probes.send(cluster, TIMEOUT, move |admin| denied_groups(admin, &names)).await;
         for one in unknown {
             match &denied {
-                Ok(denied) if denied.contains(&one.group) => {
+                Ok(denied) if denied.contains(&one.row.group) => {
                     let why = format!(
                         "access to it is denied at cluster {from}; grant Describe on the group, or check the name"
                     );
-                    *one = Outcome::new(&one.group, MoveState::Refused, why);
+                    *one = Outcome::new(&one.row.group, MoveState::Refused, why);
                 }
                 Ok(_) => {}
-                Err(error) => one.notes.push(format!("cluster {from} may hide it: {error}")),
+                Err(error) => one.row.notes.push(format!("cluster {from} may hide it: {error}")),
             }
         }
         Ok(())
     }
 
-    /// Changes none if a group is refused or unknown.
     async fn change_homes(&self, context: &RequestContext, outcomes: &mut [Outcome]) -> Result<(), RequestError> {
-        let has_failed = outcomes.iter().any(|one| matches!(one.state, MoveState::Refused | MoveState::Unknown));
-        if has_failed || self.request.is_dry_run {
+        if !self.may_act(outcomes) {
             return Ok(());
         }
-        let mut by_routes = BTreeMap::<BTreeSet<RouteName>, BTreeSet<String>>::new();
-        for outcome in outcomes.iter_mut().filter(|one| !one.changed_routes.is_empty()) {
-            by_routes.entry(outcome.changed_routes.clone()).or_default().insert(outcome.group.clone());
-            if outcome.state == MoveState::Ready {
+        for outcome in outcomes.iter_mut() {
+            if outcome.needs_overwrite() || !outcome.reversed_routes.is_empty() {
+                outcome.revoke(MoveState::Waiting, "its translated offsets are not committed yet".to_owned());
+            } else if outcome.state == MoveState::Ready {
                 outcome.state = MoveState::Moved;
             }
         }
-        let to = &self.request.to;
-        let commands =
-            by_routes.into_iter().map(|(routes, groups)| Command::MoveGroups { routes, groups, to: to.clone() });
-        let commands = Vec::from_iter(commands);
+        self.set_homes(context, outcomes, |one| &one.changed_routes, &self.request.to).await
+    }
+
+    async fn set_homes(
+        &self,
+        context: &RequestContext,
+        outcomes: &[Outcome],
+        routes_of: fn(&Outcome) -> &BTreeSet<RouteName>,
+        to: &ClusterName,
+    ) -> Result<(), RequestError> {
+        let moves = outcomes.iter().map(|one| (&one.row.group, routes_of(one).clone()));
+        let commands = move_commands(moves, to);
         self.server.change_all(context, commands).await
     }
 
     /// Lets the lists show the new homes. If the offsets were taken from there, that also repairs the old ones.
     async fn sync_again(&self, outcomes: &mut [Outcome]) {
         let moved = Vec::from_iter(outcomes.iter_mut().filter(|one| one.state == MoveState::Moved));
-        let groups = BTreeSet::from_iter(moved.iter().map(|one| one.group.clone()));
-        let routes = BTreeSet::from_iter(moved.iter().flat_map(|one| one.changed_routes.clone()));
-        let mut request = Move::towards(self.request.to.clone());
-        request.offsets_from = self.request.offsets_from.clone().filter(|cluster| *cluster == self.request.to);
-        let order = self.leading.handle.order_move(&request, &groups, &routes, WAIT_MIN).await;
-        if request.offsets_from.is_none() {
+        let to = &self.request.to;
+        let order = Order {
+            request: Move {
+                offsets_from: self.request.offsets_from.clone().filter(|cluster| cluster == to),
+                ..Move::towards(to.clone())
+            },
+            groups: moved.iter().map(|one| one.row.group.clone()).collect(),
+            routes: moved.iter().flat_map(|one| one.changed_routes.clone()).collect(),
+            overwritten: BTreeSet::new(),
+        };
+        let placed = self.leading.handle.order_move(&order, WAIT_MIN).await;
+        if order.request.offsets_from.is_none() {
             return;
         }
-        let verdicts: RouteVerdicts = order.map(|order| order.verdicts()).unwrap_or_default();
+        let results = placed.map(|placed| placed.results()).unwrap_or_default();
         for one in moved {
-            let verdict = |route: &RouteName| verdicts.get(route)?.as_ref().ok()?.get(&one.group);
-            if !one.changed_routes.iter().all(|route| verdict(route).is_some_and(Verdict::is_ready)) {
-                one.notes.push(
-                    "the other cluster still has its own offsets; to replace them, repeat the command".to_owned(),
-                );
+            let status = |route: &RouteName| results.get(route)?.as_ref().ok()?.group(&one.row.group);
+            if !one.changed_routes.iter().all(|route| status(route).is_some_and(GroupStatus::has_translated_offsets)) {
+                let note = "the other cluster still has its own offsets; to replace them, repeat the command";
+                one.row.notes.push(note.to_owned());
             }
         }
     }
 
-    /// Only a request for the offsets of the new home can do without the other cluster.
+    /// Only a request for the offsets of the new home, or for the present home, can do without the other cluster.
     async fn is_other_cluster_lost(&self, routes: &BTreeSet<RouteName>) -> Result<bool, RequestError> {
         let errors = self.leading.handle.group_errors();
         let has_failed = routes.iter().any(|route| errors.contains_key(route));
-        if !has_failed || !self.request.takes_offsets_from(&self.request.to) {
+        let Move { to, offsets_from, .. } = &self.request;
+        let are_at_home = |homes: &Homes<'_>| {
+            self.groups.iter().all(|group| homes.selecting(group).iter().all(|(_, route)| home_of(route, group) == to))
+        };
+        if !has_failed || offsets_from.as_ref() != Some(to) && !self.with_homes(are_at_home)? {
             return Ok(false);
         }
-        let other = self.with_homes(|homes| homes.other_cluster(&self.request.to).clone())?;
+        let other = self.other_cluster()?;
         let other = lookup::cluster(&self.leading.handle.state(), &other)?;
         let response = self.server.probes.send(other, TIMEOUT, |admin| admin.cluster_id()).await;
         Ok(response.is_err_and(|error| error.is_outage()))

@@ -1,4 +1,4 @@
-//! Combines the verdicts of all routes on one group. Pure.
+//! Turns the decision on one group into its row of the response. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -7,52 +7,58 @@ use common::command;
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::plural::{counted, grouped, listed};
 use common::states::MoveState;
-use kafka_core::error::Error;
+use common::streams::is_internal_topic;
 use leader::routes::groups::homes::{Homes, home_of};
-use leader::routes::groups::{GroupStatus, Move, Position, Verdict, Verdicts};
+use leader::routes::groups::{Arrival, Decision, Move, OrderResults, Position, RereadReason, WholeGroup, lingers};
 use logs::translation::group_offset::SkipReason;
 use model::table::{HomeCause, Route};
 use proto::v1;
 
+use super::streams::InternalTopics;
+
 /// Keeps the response for a thousand groups within a few megabytes.
 const OFFSETS_MAX: usize = 100;
 
-/// It lacks the routes whose sync has not ended.
-pub(super) type RouteVerdicts = BTreeMap<RouteName, Result<Verdicts, Error>>;
-
 pub(super) struct Outcome {
-    pub group: String,
     pub state: MoveState,
-    detail: String,
-    routes: Vec<RouteName>,
     /// The routes whose entry in the table can change now.
     pub changed_routes: BTreeSet<RouteName>,
-    repeated_max: Option<u64>,
-    offsets: Vec<v1::MovedOffset>,
-    pub notes: Vec<String>,
+    /// See `Decision::TakeAlong`.
+    pub reversed_routes: BTreeSet<RouteName>,
+    pub arrival: Option<Arrival>,
+    /// What must happen before it can move without repeating records.
+    remedy_if_inexact: String,
+    pub internal_topics: InternalTopics,
+    /// The other fields of the response.
+    pub row: v1::GroupMove,
 }
 
 impl Outcome {
     pub fn new(group: &str, state: MoveState, detail: impl Display) -> Self {
         Self {
-            group: group.to_owned(),
             state,
-            detail: detail.to_string(),
-            routes: Vec::new(),
             changed_routes: BTreeSet::new(),
-            repeated_max: None,
-            offsets: Vec::new(),
-            notes: Vec::new(),
+            reversed_routes: BTreeSet::new(),
+            arrival: None,
+            remedy_if_inexact: String::new(),
+            internal_topics: InternalTopics::default(),
+            row: v1::GroupMove { group: group.to_owned(), detail: detail.to_string(), ..Default::default() },
         }
     }
 
-    pub fn of(homes: &Homes<'_>, request: &Move, group: &str, verdicts: &RouteVerdicts) -> Self {
+    /// `homes` must have the syncs of `results`.
+    pub fn of(homes: &Homes<'_>, request: &Move, group: &str, results: &OrderResults) -> Self {
         let to = &request.to;
-        let mut found = Vec::new();
-        for (name, route) in homes.selecting(group) {
-            found.extend(verdict_of(name, route, request, group, verdicts).map(|verdict| (name, route, verdict)));
+        let mut routes = homes.selecting(group);
+        if let Some(why) = routes.iter().find_map(|(name, route)| missing_sync(name, route, to, group, results)) {
+            return Self::new(group, MoveState::Waiting, why);
         }
-        if found.is_empty() {
+        let mut whole = homes.whole(group);
+        whole.parts.retain(|part| results.contains_key(part.route));
+        // The offsets of a moved group can expire, or be deleted.
+        routes
+            .retain(|(name, route)| homes.status(name, group).is_some() || route.groups_at_target.contains_key(group));
+        if routes.is_empty() {
             let detail = format!(
                 "it has no committed offset in a topic of route {}; check the name, or start a new group at cluster {to} \
                  and repeat the command after its first commit",
@@ -60,30 +66,28 @@ impl Outcome {
             );
             return Self::new(group, MoveState::Unknown, detail);
         }
-        let is_leaving = found.iter().any(|(_, route, _)| home_of(route, group) != to);
-        let mut all = Vec::from_iter(found.iter().map(|(.., verdict)| verdict.clone()));
-        if is_leaving {
-            all.extend(homes.refusal_to(group, to).map(Verdict::Refused));
-            let unread = homes.unread_neighbour(group);
-            all.extend(unread.map(|route| Verdict::Waiting(format!("the groups of route {route} are not known yet"))));
-        }
-        let mut outcome = match all.into_iter().fold(Verdict::Unchanged, combine) {
-            Verdict::Refused(why) => Self::new(group, MoveState::Refused, why),
-            Verdict::Waiting(why) => Self::new(group, MoveState::Waiting, why),
-            Verdict::Unchanged => Self::new(group, MoveState::Unchanged, ""),
-            Verdict::Kept => Self::new(group, MoveState::Ready, ""),
-            Verdict::Translated { repeated_max } => {
+        let is_leaving = routes.iter().any(|(_, route)| home_of(route, group) != to);
+        let mut outcome = match decide(homes, request, group, &whole) {
+            Decision::Refuse(why) | Decision::Conflict(why) => Self::new(group, MoveState::Refused, why),
+            Decision::Wait(why) => Self::new(group, MoveState::Waiting, why),
+            Decision::TakeAlong(reversed_routes) => {
+                let detail = format!("its progress at cluster {} must first be taken along", homes.other_cluster(to));
+                Self { reversed_routes, ..Self::new(group, MoveState::Ready, detail) }
+            }
+            Decision::Unchanged if is_leaving && whole.parts.is_empty() => Self::new(group, MoveState::Ready, ""),
+            Decision::Unchanged => Self::new(group, MoveState::Unchanged, ""),
+            Decision::Ready(arrival) => {
                 let state = if is_leaving || request.is_dry_run { MoveState::Ready } else { MoveState::Repaired };
-                Self { repeated_max: Some(repeated_max), ..Self::new(group, state, "") }
+                Self { arrival: Some(arrival), ..Self::new(group, state, "") }
             }
         };
-        outcome.routes = found.iter().map(|(name, ..)| (*name).clone()).collect();
+        outcome.row.routes = routes.iter().map(|(name, _)| name.to_string()).collect();
         if matches!(outcome.state, MoveState::Ready | MoveState::Unchanged) {
             // A group that a switch has left behind can also be moved to where it is.
-            let changed = found.iter().filter(|(_, route, _)| home_of(route, group) != to || has_stayed(route, group));
-            outcome.changed_routes = changed.map(|(name, ..)| (*name).clone()).collect();
+            let changed = routes.iter().filter(|(_, route)| home_of(route, group) != to || has_stayed(route, group));
+            outcome.changed_routes = changed.map(|(name, _)| (*name).clone()).collect();
         }
-        outcome.describe(&Vec::from_iter(found.iter().filter_map(|(name, ..)| homes.status(name, group))));
+        outcome.describe(&whole, homes.other_cluster(to), request);
         outcome
     }
 
@@ -98,34 +102,150 @@ impl Outcome {
              runs there",
             homes.other_cluster(to)
         );
-        let routes = selecting.into_iter().map(|(name, _)| name.clone()).collect();
-        Self { routes, changed_routes, notes: vec![note], ..Self::new(group, state, "") }
+        let mut outcome = Self { changed_routes, ..Self::new(group, state, "") };
+        outcome.row.routes = selecting.into_iter().map(|(name, _)| name.to_string()).collect();
+        outcome.row.notes.push(note);
+        outcome
     }
 
-    fn describe(&mut self, statuses: &[&GroupStatus]) {
-        let positions = || statuses.iter().flat_map(|status| &status.positions);
-        let offsets = positions().take(OFFSETS_MAX).map(|position| v1::MovedOffset {
+    pub fn has_failed(&self) -> bool {
+        matches!(self.state, MoveState::Refused | MoveState::Unknown)
+    }
+
+    pub fn needs_overwrite(&self) -> bool {
+        self.arrival.as_ref().is_some_and(|arrival| arrival.needs_overwrite)
+    }
+
+    /// How many records it repeats at most if it moves now.
+    pub fn repeated_max(&self) -> u64 {
+        if self.changed_routes.is_empty() { 0 } else { self.arrival.as_ref().map_or(0, |arrival| arrival.repeated_max) }
+    }
+
+    /// Takes back the decision that it can move.
+    pub fn revoke(&mut self, state: MoveState, detail: String) {
+        self.state = state;
+        self.row.detail = detail;
+        self.row.notes.clear();
+        self.changed_routes.clear();
+        self.reversed_routes.clear();
+        self.arrival = None;
+    }
+
+    pub fn refuse_unless_exact(&mut self) {
+        let why = if self.repeated_max() > 0 {
+            format!("{}; {}", self.repeats(), self.remedy_if_inexact)
+        } else if self.state == MoveState::Ready && !self.row.left_out.is_empty() {
+            let topics = listed(&self.row.left_out);
+            format!("its offsets in topics that are not copied would stay behind: {topics}; first add those to a route")
+        } else {
+            return;
+        };
+        self.revoke(MoveState::Refused, why);
+        self.row.is_inexact = true;
+    }
+
+    pub fn refuse_to_repeat(&mut self, harm: &str) {
+        let why =
+            format!("{}, and {harm}; {}; or add --accept repeated-records", self.repeats(), self.remedy_if_inexact);
+        self.revoke(MoveState::Refused, why);
+    }
+
+    fn repeats(&self) -> String {
+        format!("it would read up to {} again", counted(grouped(self.repeated_max()), "record"))
+    }
+
+    fn describe(&mut self, whole: &WholeGroup<'_>, from: &ClusterName, request: &Move) {
+        let row = &mut self.row;
+        let offsets = whole.positions().take(OFFSETS_MAX).map(|position| v1::MovedOffset {
             topic: position.source.topic.to_string(),
             partition: position.source.partition.0,
             home_offset: position.next_at_source,
             translated_offset: position.next_at_target,
             other_offset: position.committed_at_target,
         });
-        self.offsets = offsets.collect();
-        if self.repeated_max.is_some_and(|records| records > 0) {
-            self.notes
-                .extend(positions().find_map(|position| position.reread_reason.as_ref()).map(ToString::to_string));
+        row.offsets = offsets.collect();
+        let members = whole.parts.iter().map(|part| part.group.members_at(part.side_of(from)));
+        let members = members.max_by_key(|members| members.len()).unwrap_or_default();
+        row.members = members.len() as u32;
+        row.lingering_members = members.iter().filter(|member| lingers(member)).count() as u32;
+        if !matches!(self.state, MoveState::Ready | MoveState::Unchanged) {
+            return;
         }
-        if self.state == MoveState::Ready && self.repeated_max.is_some() {
-            self.notes.extend(skipped_records(positions()));
+        row.left_out = whole.left_out(from).iter().map(ToString::to_string).collect();
+        if !row.left_out.is_empty() {
+            row.notes.push(format!("its offsets in topics that are not copied stay behind: {}", listed(&row.left_out)));
         }
-        let synced = BTreeSet::from_iter(positions().map(|position| &position.source.topic));
-        let uncopied = statuses.iter().flat_map(|status| &status.uncopied_topics);
-        let left_out = BTreeSet::from_iter(uncopied.filter(|topic| !synced.contains(topic)));
-        if self.state == MoveState::Ready && !left_out.is_empty() {
-            self.notes.push(format!("its offsets in topics that are not copied stay behind: {}", listed(left_out)));
+        let Some(arrival) = &self.arrival else { return };
+        let parts = whole.parts.iter().filter(|part| part.home == from).copied().collect();
+        let leaving = WholeGroup { parts };
+        self.remedy_if_inexact = remedy_if_inexact(&leaving, from);
+        if arrival.keeps_offsets {
+            row.notes.extend(kept_offsets(arrival, from));
+            return;
+        }
+        if arrival.repeated_max > 0 {
+            row.notes.extend(leaving.positions().find_map(|one| one.reread_reason.as_ref()).map(ToString::to_string));
+        }
+        // Only the application itself writes its internal topics.
+        let inputs =
+            leaving.positions().filter(|position| !is_internal_topic(&row.group, position.source.topic.as_str()));
+        row.notes.extend(skipped_records(inputs));
+        if !request.assumes_stopped {
+            row.notes.extend(unconfirmed_stop(&leaving, from));
         }
     }
+}
+
+/// Adds what the table and other clusters forbid.
+fn decide(homes: &Homes<'_>, request: &Move, group: &str, whole: &WholeGroup<'_>) -> Decision {
+    let decision = whole.decide(request);
+    let is_reversed = |route| matches!(&decision, Decision::TakeAlong(routes) if routes.contains(route));
+    let changing =
+        Vec::from_iter(whole.parts.iter().filter(|part| *part.home != request.to || is_reversed(part.route)));
+    if let Some(why) = changing.iter().find_map(|part| homes.refusal_of(part)) {
+        return Decision::Refuse(why);
+    }
+    match homes.unread_neighbour(group) {
+        Some(route) if !changing.is_empty() => Decision::Wait(format!("the groups of route {route} are not known yet")),
+        _ => decision,
+    }
+}
+
+fn remedy_if_inexact(leaving: &WholeGroup<'_>, from: &ClusterName) -> String {
+    let mixed = leaving.positions().filter(|position| position.reread_reason == Some(RereadReason::TwoWriters));
+    let mixed = BTreeSet::from_iter(mixed.map(|position| &position.source.topic));
+    if !mixed.is_empty() {
+        return format!(
+            "both clusters were written to around its offsets in {}: let it run at cluster {from} until all their \
+             producers use one cluster and it has caught up, and then move it",
+            listed(mixed)
+        );
+    }
+    match leaving.positions().find_map(|position| position.reread_reason.as_ref()) {
+        Some(reason) => format!("{reason}: see `replisome status`"),
+        None => format!("let it run at cluster {from} until it has caught up, and then move it"),
+    }
+}
+
+fn kept_offsets(arrival: &Arrival, from: &ClusterName) -> Vec<String> {
+    let mut notes = Vec::new();
+    if arrival.passed > 0 {
+        let records = counted(grouped(arrival.passed), "record");
+        notes.push(format!("the offsets that it keeps pass up to {records} that it has not read at cluster {from}"));
+    }
+    if arrival.repeated_max > 0 {
+        notes.push(format!("it can read up to {} again", counted(grouped(arrival.repeated_max), "record")));
+    }
+    notes
+}
+
+fn unconfirmed_stop(leaving: &WholeGroup<'_>, from: &ClusterName) -> Option<String> {
+    leaving.parts.iter().find(|part| part.group.is_simple)?;
+    let commit = match leaving.parts.iter().filter_map(|part| part.group.last_commit_age).min() {
+        Some(age) => format!("its last commit was {} s ago", age.as_secs()),
+        None => "this leader has seen no commit".to_owned(),
+    };
+    Some(format!("it has never had a member at cluster {from}, so its stop cannot be confirmed; {commit}"))
 }
 
 /// Notes on the records of other producers that the translated offsets pass, or can pass.
@@ -161,69 +281,34 @@ fn skipped_records<'a>(positions: impl Iterator<Item = &'a Position>) -> Vec<Str
     notes
 }
 
-/// `None` if the route has nothing to do with the group.
-fn verdict_of(name: &RouteName, route: &Route, request: &Move, group: &str, all: &RouteVerdicts) -> Option<Verdict> {
-    let to = &request.to;
-    let home = home_of(route, group);
+fn missing_sync(name: &RouteName, route: &Route, to: &ClusterName, group: &str, all: &OrderResults) -> Option<String> {
     let why = match all.get(name) {
-        Some(Ok(verdicts)) if verdicts.contains_key(group) => return verdicts.get(group).cloned(),
-        // The offsets of a moved group can expire, or be deleted.
-        Some(Ok(_)) if route.groups_at_target.contains_key(group) => {
-            return Some(if home == to { Verdict::Unchanged } else { Verdict::Kept });
-        }
-        Some(Ok(_)) => return None,
-        Some(Err(error)) => format!("the sync of route {name} fails: {error}"),
+        Some(result) => result.as_ref().err()?.clone(),
         None => format!("the sync of route {name} has not ended"),
     };
+    let home = home_of(route, group);
     if home == to {
-        return Some(if request.takes_offsets_from(to) { Verdict::Waiting(why) } else { Verdict::Unchanged });
+        return Some(why);
     }
     let alone = command!("replisome group move {} --route {} --to {} --offsets-from {}", group, name, to, to);
-    Some(Verdict::Waiting(format!("{why}; if cluster {home} is lost, continue at the last synced offsets: {alone}")))
+    Some(format!("{why}; if cluster {home} is lost, continue at the last synced offsets: {alone}"))
 }
 
 fn has_stayed(route: &Route, group: &str) -> bool {
     route.groups_at_target.get(group) == Some(&HomeCause::Stayed)
 }
 
-fn combine(one: Verdict, other: Verdict) -> Verdict {
-    use Verdict::{Kept, Refused, Translated, Unchanged, Waiting};
-    match (one, other) {
-        (Refused(why), _) | (_, Refused(why)) => Refused(why),
-        (Waiting(why), _) | (_, Waiting(why)) => Waiting(why),
-        (Kept, _) | (_, Kept) => Kept,
-        (Translated { repeated_max: one }, Translated { repeated_max: other }) => {
-            Translated { repeated_max: one + other }
-        }
-        (Unchanged, verdict) | (verdict, Unchanged) => verdict,
-    }
-}
-
 impl From<Outcome> for v1::GroupMove {
-    fn from(Outcome { group, state, detail, routes, repeated_max, offsets, notes, .. }: Outcome) -> Self {
-        let routes = routes.iter().map(ToString::to_string).collect();
-        Self { group, state: state.to_string(), detail, routes, repeated_records_max: repeated_max, offsets, notes }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_group_is_ready_only_if_it_is_on_all_routes() {
-        let translated = |repeated_max| Verdict::Translated { repeated_max };
-        let waiting = Verdict::Waiting("members".to_owned());
-        let refused = Verdict::Refused("conflict".to_owned());
-        for (one, other, expected) in [
-            (translated(2), translated(3), translated(5)),
-            (translated(0), Verdict::Unchanged, translated(0)),
-            (translated(0), Verdict::Kept, Verdict::Kept),
-            (translated(0), waiting.clone(), waiting.clone()),
-            (waiting, refused.clone(), refused),
-        ] {
-            assert_eq!(combine(one.clone(), other.clone()), expected);
-            assert_eq!(combine(other, one), expected);
+    fn from(Outcome { state, arrival, internal_topics, row, .. }: Outcome) -> Self {
+        let topics = internal_topics.unswitched.iter().map(|(route, topics)| v1::RouteTopics {
+            route: route.to_string(),
+            topics: topics.iter().map(ToString::to_string).collect(),
+        });
+        Self {
+            state: state.to_string(),
+            repeated_records_max: arrival.filter(|arrival| !arrival.keeps_offsets).map(|arrival| arrival.repeated_max),
+            internal_topics: topics.collect(),
+            ..row
         }
     }
 }

@@ -226,8 +226,11 @@ impl Execution<'_> {
         if let Some(why) = cutover::commit(self.server, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));
         }
-        let reply =
+        let mut reply =
             self.server.change(self.request.context.clone(), Command::Switch(handover.command), handover.notes).await?;
+        let note =
+            super::moved_groups::finish(self.server, handle, &self.request.context, (route, plan), &observed).await;
+        reply.notes.extend(note);
         Ok(v1::AdvanceSwitchReply {
             notes: reply.notes,
             ..self.work.machine.report(SwitchState::Done, None, plan, observed)

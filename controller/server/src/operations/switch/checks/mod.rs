@@ -1,6 +1,6 @@
 //! Checks with both clusters of a route whether applications can move. Without a response, a condition is unknown.
 
-mod batch_headers;
+pub(crate) mod batch_headers;
 pub(crate) mod own_topics;
 pub(crate) mod producer_ids;
 mod reverse_access;
@@ -92,11 +92,12 @@ async fn with_earlier(
     mut fresh: Vec<Condition>,
 ) -> Result<Vec<v1::RouteCheck>, RequestError> {
     explain_outage_once(&mut fresh);
+    let plan_for_groups = plan.clone();
     let of_tasks = server.look(move |leading| {
         let syncs = leading.handle.groups();
         let state = leading.handle.state();
         let mut conditions = leading.handle.conditions_for_switch(&state, &route);
-        conditions.extend(groups::for_switch(&state, &syncs, &route));
+        conditions.extend(groups::for_switch(&state, &syncs, &route, &plan_for_groups));
         conditions
     });
     let mut earlier = of_tasks.await?;

@@ -1,0 +1,208 @@
+//! `replisome group move`: repeats one request until no group waits any more.
+//!
+//! On a terminal, it first requests an exact move, and asks if that is refused.
+
+mod args;
+mod row;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use common::states::MoveState;
+use model::table::stored::EVERYDAY;
+use proto::v1::{GroupMove, ListControllersRequest, MoveGroupsRequest};
+use tokio::time::sleep;
+
+use super::switch::switch_topics;
+use crate::client::{Admin, Fleet, FleetArgs, check_format};
+use crate::input::question;
+use crate::output;
+use crate::output::failure::{Exit, Failure};
+use crate::output::print::{self, Format};
+use row::{MoveRow, failure};
+
+pub use args::MoveArgs;
+
+/// Each request starts a sync of all groups of the route.
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
+/// The default of `session.timeout.ms`. Kafka shows neither a member's own value nor its last heartbeat.
+const DEFAULT_SESSION: Duration = Duration::from_secs(45);
+/// How often the rest of that time is printed.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(15);
+
+struct Mover<'a> {
+    fleet: &'a Fleet,
+    args: &'a MoveArgs,
+    started_at: Instant,
+    /// The groups that still wait.
+    open: BTreeSet<String>,
+    rows: BTreeMap<String, MoveRow>,
+    /// Whether an inexact move needs the consent of the operator.
+    must_ask: bool,
+    removal: Removal,
+    reminded_at: Option<Instant>,
+}
+
+/// `--remove-members` acts once, after a response has shown members. Those that join again still run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Removal {
+    Wanted,
+    Due,
+    Off,
+}
+
+/// `--timeout` limits the whole wait, so each request has the default timeout.
+pub fn run(fleet: FleetArgs, args: &MoveArgs) -> Result<(), Failure> {
+    fleet.without_timeout().run(async |mut fleet| {
+        let call = async |mut admin: Admin| admin.list_controllers(ListControllersRequest {}).await;
+        let controllers = fleet.client.read(call).await?.controllers;
+        fleet.client.learn(&controllers);
+        if let Some(flag) = args.newer_flag() {
+            check_format(&fleet, flag, EVERYDAY).await?;
+        }
+        let rows = Mover::new(&fleet, args).move_all().await?;
+        if matches!(fleet.format, Format::Json) {
+            print::json(&rows)?;
+        }
+        failure(&rows, args).map_or(Ok(()), Err)
+    })
+}
+
+impl<'a> Mover<'a> {
+    fn new(fleet: &'a Fleet, args: &'a MoveArgs) -> Self {
+        let has_decided = args.exact || args.accepts_repeats() || args.offsets_from.as_ref() == Some(&args.to);
+        Self {
+            fleet,
+            args,
+            started_at: Instant::now(),
+            open: args.groups.iter().cloned().collect(),
+            rows: BTreeMap::new(),
+            must_ask: !has_decided && !args.dry_run && question::is_interactive(),
+            removal: if args.remove_members { Removal::Wanted } else { Removal::Off },
+            reminded_at: None,
+        }
+    }
+
+    async fn move_all(mut self) -> Result<Vec<MoveRow>, Failure> {
+        loop {
+            let moves = self.request_with_consent().await?;
+            self.on_members(&moves);
+            for one in moves {
+                self.on_move(one).await?;
+            }
+            let has_failed = self.rows.values().any(MoveRow::has_failed);
+            if self.open.is_empty() || self.args.dry_run || self.time_left().is_zero() || has_failed {
+                return Ok(self.rows.into_values().collect());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn time_left(&self) -> Duration {
+        self.args.timeout.saturating_sub(self.started_at.elapsed())
+    }
+
+    /// A consent counts only for the groups that the question has named.
+    async fn request_with_consent(&mut self) -> Result<Vec<GroupMove>, Failure> {
+        let moves = self.request(Vec::from_iter(self.open.iter().cloned()), self.args.exact || self.must_ask).await?;
+        let inexact = Vec::from_iter(moves.iter().filter(|one| one.is_inexact));
+        let has_other_failure = |one: &GroupMove| !one.is_inexact && MoveRow::new(one.clone(), self.args).has_failed();
+        if !self.must_ask || inexact.is_empty() || moves.iter().any(has_other_failure) {
+            return Ok(moves);
+        }
+        for one in &inexact {
+            output::note(format!("warning: group {}: {}", one.group, one.detail));
+        }
+        let has_consent = question::ask("move anyway?");
+        if !has_consent {
+            return Ok(moves);
+        }
+        self.started_at = Instant::now();
+        self.request(inexact.iter().map(|one| one.group.clone()).collect(), false).await
+    }
+
+    async fn request(&self, groups: Vec<String>, exact: bool) -> Result<Vec<GroupMove>, Failure> {
+        let args = self.args;
+        let request = MoveGroupsRequest {
+            context: None,
+            route: args.route.as_ref().map(ToString::to_string).unwrap_or_default(),
+            groups,
+            to: args.to.to_string(),
+            offsets_from: args.offsets_from.as_ref().map(ToString::to_string).unwrap_or_default(),
+            accept: args.accept.clone(),
+            dry_run: args.dry_run,
+            wait_ms: u64::try_from(self.time_left().as_millis()).unwrap_or(u64::MAX),
+            exact,
+            assume_stopped: args.assume_stopped,
+            remove_members: self.removal == Removal::Due,
+        };
+        loop {
+            let call = async |mut admin: Admin, context| {
+                admin.move_groups(MoveGroupsRequest { context: Some(context), ..request.clone() }).await
+            };
+            match self.fleet.client.change("replisome group list", call).await {
+                // A move can be repeated at any point.
+                Err(failure)
+                    if matches!(failure.exit, Exit::NoController | Exit::Unknown) && !self.time_left().is_zero() =>
+                {
+                    sleep(POLL_INTERVAL).await;
+                }
+                result => return Ok(result?.groups),
+            }
+        }
+    }
+
+    fn on_members(&mut self, moves: &[GroupMove]) {
+        self.removal = match self.removal {
+            Removal::Wanted if moves.iter().any(|one| one.members > 0) => Removal::Due,
+            Removal::Wanted => Removal::Wanted,
+            Removal::Due | Removal::Off => Removal::Off,
+        };
+    }
+
+    async fn on_move(&mut self, one: GroupMove) -> Result<(), Failure> {
+        let args = self.args;
+        let row = MoveRow::new(one.clone(), args);
+        if row.state() != MoveState::Waiting {
+            let is_at_home = matches!(row.state(), MoveState::Moved | MoveState::Unchanged | MoveState::Repaired);
+            if is_at_home && args.with_topics && !args.dry_run {
+                self.switch_internal_topics(&one).await?;
+            }
+            self.open.remove(&row.group);
+            row.print(self.fleet.format, args)?;
+        } else if !args.dry_run && self.removal != Removal::Due {
+            if self.rows.get(&row.group).is_none_or(|last| last.detail != row.detail) {
+                output::note(row.text(args));
+            }
+            if one.lingering_members > 0 {
+                self.remind();
+            }
+        }
+        self.rows.insert(row.group.clone(), row);
+        Ok(())
+    }
+
+    fn remind(&mut self) {
+        if self.args.remove_members || self.reminded_at.is_some_and(|at| at.elapsed() < REMINDER_INTERVAL) {
+            return;
+        }
+        self.reminded_at = Some(Instant::now());
+        if let Some(left) = DEFAULT_SESSION.checked_sub(self.started_at.elapsed()) {
+            output::note(format!("if they have stopped, a default session ends within {} s", left.as_secs() + 1));
+        }
+    }
+
+    /// The switch has the whole timeout again, because the wait for the members can have used it up.
+    async fn switch_internal_topics(&self, one: &GroupMove) -> Result<(), Failure> {
+        for topics in &one.internal_topics {
+            switch_topics(self.fleet, topics, self.args.timeout).await.map_err(|failure| {
+                failure.with_lines([format!(
+                    "group {} has moved, but its internal topics have not; do not start it before that switch is done, or \
+                     the group has moved back",
+                    one.group
+                )])
+            })?;
+        }
+        Ok(())
+    }
+}

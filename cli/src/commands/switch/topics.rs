@@ -1,0 +1,42 @@
+//! A planned switch of some topics, as a step of another command.
+
+use std::time::Duration;
+
+use common::command;
+use model::switch::{Check, Verdict};
+use proto::v1::RouteTopics;
+
+use super::report::Ending;
+use super::{SwitchArgs, drive, select};
+use crate::client::{self, Fleet};
+use crate::output;
+use crate::output::failure::Failure;
+
+/// Prints only warnings and notes.
+pub async fn switch_topics(fleet: &Fleet, topics: &RouteTopics, wait: Duration) -> Result<(), Failure> {
+    let RouteTopics { route, topics } = topics;
+    let routes = client::routes(fleet).await?;
+    let partner = routes.iter().find(|row| row.name == *route).and_then(|row| select::partner(row, &routes));
+    let args = SwitchArgs {
+        name: Some(route.parse().map_err(Failure::failed)?),
+        topic: topics.iter().map(|topic| topic.parse()).collect::<Result<_, _>>().map_err(Failure::failed)?,
+        back: partner.map(|partner| partner.name.parse()).transpose().map_err(Failure::failed)?,
+        wait,
+        ..SwitchArgs::default()
+    };
+    for report in drive::run(fleet, select::switches(fleet, &args).await?, wait).await {
+        if let Ending::Failed(failure) = report.ending {
+            let switch =
+                command!("replisome route switch {}", route).with("--topic", topics).with("--back", &args.back);
+            return Err(failure.with_lines([format!("this is about {switch}")]));
+        }
+        let Some(reply) = report.reply else { continue };
+        for check in reply.checks.into_iter().map(Check::from).filter(|check| check.result == Verdict::Warning) {
+            output::note(format!("warning: {}", check.text()));
+        }
+        for note in reply.notes {
+            output::note(format!("note: {note}"));
+        }
+    }
+    Ok(())
+}

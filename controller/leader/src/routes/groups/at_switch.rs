@@ -1,0 +1,138 @@
+//! What a planned switch, the end of a rolling one or its cancel means for groups as a whole. Pure.
+//!
+//! The switch itself waits for the offsets in its own topics. For the rest, it makes the decision of `group move`.
+
+use std::collections::BTreeSet;
+
+use common::command;
+use common::ids::RouteName;
+use common::reason::Side;
+use model::condition::{Code, Condition};
+use model::table::{Command, State, SwitchPlan};
+
+use super::conditions::standby_only;
+use super::homes::{Homes, Syncs, move_commands};
+use super::moves::{Decision, Move, WholeGroup};
+use super::status::Running;
+
+/// What the list of the route's groups does not show.
+pub fn for_switch(state: &State, syncs: &Syncs, route: &RouteName, plan: &SwitchPlan) -> Vec<Condition> {
+    let Some(homes) = Homes::of(state, syncs, route) else { return Vec::new() };
+    let mut conditions = Vec::from_iter(syncs.get(route).and_then(|sync| standby_only(&homes, sync, Side::Source)));
+    if plan.now || plan.rolling {
+        return conditions;
+    }
+    // A cancel concerns the groups of the forward route.
+    let syncing = [route].into_iter().chain(state.rolling_partner(route)).filter_map(|name| syncs.get(name));
+    let groups = syncing.flat_map(|sync| sync.groups.iter().chain(sync.unlisted.iter()));
+    for name in BTreeSet::from_iter(groups.map(|group| &group.name)) {
+        let whole = homes.whole(name);
+        let source = homes.cluster(Side::Source);
+        let topics = whole.parts.iter().flat_map(|part| part.group.topics_at(part.side_of(source)));
+        let topics = Vec::from_iter(topics.filter(|topic| plan.covers(topic)));
+        if !topics.is_empty() {
+            conditions.extend(unsynced_progress(&homes, name, &whole));
+        }
+        if topics.iter().any(|topic| state.rolling_role(route, topic).is_some()) {
+            conditions.extend(slow_committer(&homes, name, &whole));
+        }
+    }
+    conditions
+}
+
+/// For a group that has run at the source, although a route has it at home at the target. That may have been a test, so the
+/// switch leaves the choice to the operator.
+fn unsynced_progress(homes: &Homes<'_>, name: &str, whole: &WholeGroup<'_>) -> Option<Condition> {
+    let source = homes.cluster(Side::Source);
+    let target = homes.cluster(Side::Target);
+    let mut arrived = whole.parts.iter().filter(|part| part.home == target).map(|part| part.group);
+    arrived.find(|group| group.has_other_commits && !group.has_members_at(group.home))?;
+    let command = command!("replisome group move {} --route {} --to {}", name, homes.name, target);
+    let take_along = match whole.decide(&after_stop(homes)) {
+        Decision::TakeAlong(_) => command.clone(),
+        Decision::Conflict(_) => command.clone().with("--offsets-from", [source]),
+        _ => return None,
+    };
+    let detail =
+        format!("has progress at cluster {source} that cluster {target} lacks, and would repeat those records");
+    let remedy = format!("to take it along: {take_along}; to discard it: {}", command.with("--offsets-from", [target]));
+    Some(Condition::failed(Code::RepeatedRecords, detail, remedy).on_route(homes.name).about([name]))
+}
+
+/// Rolling topics keep growing, so a consumer that still runs keeps committing.
+fn slow_committer(homes: &Homes<'_>, name: &str, whole: &WholeGroup<'_>) -> Option<Condition> {
+    let source = homes.cluster(Side::Source);
+    let mut leaving = whole.parts.iter().filter(|part| part.home == source).map(|part| part.group);
+    leaving.find(|group| matches!(group.running[group.home], Some(Running::RegularCommits { .. })))?;
+    let detail = format!("commits regularly at cluster {source} without being a member, and may still run");
+    let target = homes.cluster(Side::Target);
+    let command = command!("replisome group move {} --route {} --to {} --assume-stopped", name, homes.name, target);
+    let remedy = format!("stop it, and then wait until a commit is overdue, or move it: {command}");
+    Some(Condition::failed(Code::GroupsBehind, detail, remedy).on_route(homes.name).about([name]))
+}
+
+/// For the groups that move with a switch: the commands that also move them in the routes that earlier switches have
+/// reversed. A group whose offsets there are not exact stays, and keeps its note `groups-stayed`.
+pub fn moves_in_other_routes<'g>(
+    homes: &Homes<'_>,
+    plan: &SwitchPlan,
+    groups: impl IntoIterator<Item = &'g String>,
+) -> Vec<Command> {
+    let request = after_stop(homes);
+    let mut moves = Vec::new();
+    for name in groups {
+        let mut rest = homes.whole(name);
+        rest.parts
+            .retain(|part| *part.home != request.to && part.group.home == Side::Target && *part.route != plan.back);
+        if matches!(rest.decide(&request), Decision::Ready(arrival) if arrival.repeated_max == 0) {
+            moves.push((name, rest.parts.iter().map(|part| part.route.clone()).collect()));
+        }
+    }
+    move_commands(moves, &request.to)
+}
+
+/// The switch has its own wait for commits to end.
+fn after_stop(homes: &Homes<'_>) -> Move {
+    Move { assumes_stopped: true, ..Move::towards(homes.cluster(Side::Target).clone()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use model::topology::fixtures::{Table, name};
+
+    use super::*;
+    use crate::routes::groups::{GroupStatus, Position, SyncResult};
+
+    fn found(route: &str, back: &str, group: GroupStatus) -> Vec<Condition> {
+        let syncs = Syncs::from([(name("ab"), SyncResult { unlisted: [group].into(), ..SyncResult::default() })]);
+        let plan = SwitchPlan {
+            topics: BTreeSet::new(),
+            back: name(back),
+            now: false,
+            accepted: BTreeSet::new(),
+            detached: false,
+            rolling: false,
+        };
+        for_switch(Table::rolling().state(), &syncs, &name(route), &plan)
+    }
+
+    #[test]
+    fn a_cancel_stops_for_a_group_that_has_offsets_only_at_the_target() {
+        let mut group = GroupStatus { has_other_commits: true, ..GroupStatus::new("g", Side::Source) };
+        group.standby_only.insert(Position::translated(70, 50).target);
+        let [condition] = <[Condition; 1]>::try_from(found("ba", "ab", group)).unwrap();
+        assert!(condition.code == Code::RepeatedRecords && condition.is_on_route(&name("ba")));
+        assert!(condition.remedy.contains("group move g --route ba --to a`"), "{condition:?}");
+    }
+
+    #[test]
+    fn the_end_waits_for_a_slow_committer_at_the_source() {
+        let mut group = GroupStatus::new("g", Side::Source);
+        group.positions.push(Position::translated(70, 50));
+        assert_eq!(found("ab", "ba", group.clone()), []);
+        group.running.source = Some(Running::RegularCommits { interval: Duration::MAX, wait: Duration::MAX });
+        assert_eq!(found("ab", "ba", group)[0].code, Code::GroupsBehind);
+    }
+}

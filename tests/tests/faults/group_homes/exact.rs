@@ -1,0 +1,62 @@
+//! Moves that would repeat records, and applications with internal topics. The long tier has real Kafka Streams.
+
+use replisome_tests::fleet::TIMEOUT;
+use replisome_tests::produce::Producer;
+use replisome_tests::sites::Side::{East, West};
+use replisome_tests::sites::Sites;
+use serde_json::json;
+
+use super::{ALL, home};
+
+#[test]
+fn an_inexact_move_needs_consent_and_a_streams_application_takes_its_topics_along() {
+    let [orders, repartition, changelog] =
+        ["crossed-orders", "crossed-app-key-repartition", "crossed-app-sum-changelog"];
+    let groups @ [asked, scripted, app] = ["crossed-asked", "crossed-scripted", "crossed-app"];
+    let mut sites = Sites::start();
+    sites.create_shifted_topic(orders, 1);
+    sites.create_topic(West, repartition, 1, 5);
+    sites.consume(West, app, repartition, ALL);
+    sites.admin(West).create_topic(changelog, 1, &[("cleanup.policy", "compact")]);
+    let producer = Producer::transactional(sites.bootstrap(West), app);
+    producer.begin();
+    sites.write_with(&producer, West, changelog, 5);
+    producer.commit();
+    sites.add_route("r", "crossed", "");
+    sites.ok("route switch r --rolling");
+
+    // Each cluster has its own records before those of the other one.
+    sites.fleet.worker("w1").stop(TIMEOUT);
+    sites.write(West, orders, 3);
+    sites.write(East, orders, 2);
+    groups.iter().for_each(|group| sites.set_offset(West, group, orders, 1_003));
+    sites.fleet.worker("w1").start();
+    sites.wait_until_copied(orders);
+
+    let command = format!("group move {asked} --to east");
+    sites.expect(&format!("{command} --exact"), 4, &["up to 3 records again", orders, "let it run at cluster west"]);
+    for (answer, code, expected) in [("", 4, "west"), ("y", 0, "east")] {
+        let shown = sites.fleet.answer_on_terminal(&command, "move anyway?", answer, code);
+        assert!(shown.contains("move anyway?"), "{shown}");
+        assert_eq!(home(&sites, "r", asked), expected);
+    }
+    sites.expect(&format!("group move {scripted} --to east"), 0, &["not exact"]);
+    let command = format!("group move {app} --to east");
+    sites.expect(&command, 4, &["exactly-once", "--accept repeated-records"]);
+    sites.expect(&format!("{command} --accept repeated-records --dry-run"), 0, &["--with-topics"]);
+    sites.expect(&format!("route switch r --topic {repartition}"), 4, &["--with-topics"]);
+
+    sites.consume(West, app, orders, ALL);
+    for side in [East, West] {
+        let command = format!("group move {app} --to {side} --with-topics");
+        let moved = sites.json(&command);
+        assert!(moved[0]["exact"] == true && moved[0]["switched_topics"] == json!([repartition, changelog]), "{moved}");
+        assert_eq!(sites.json(&command)[0]["switched_topics"], json!([]));
+        sites.write_and_wait(side, changelog, 4);
+        for topic in [orders, repartition] {
+            let new = sites.write(side, topic, 4);
+            assert_eq!(sites.consume(side, app, topic, ALL), new, "{topic} at {side}");
+        }
+    }
+    sites.wait_for_no_finding(app);
+}
