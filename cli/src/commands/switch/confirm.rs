@@ -1,8 +1,6 @@
 //! Warns of a failover whose source responds, and of a rolling switch in which two registries assign ids. On a terminal,
 //! it asks first. A script is neither asked nor delayed, and gets the warning with the checks of the leader.
 
-use std::io::{self, BufRead, IsTerminal, Read};
-
 use model::condition::Code;
 use model::switch::request::Validity;
 use model::switch::{Check, Verdict};
@@ -12,11 +10,9 @@ use super::args::SwitchArgs;
 use super::observe;
 use super::select::Selected;
 use crate::client::Fleet;
+use crate::input::question::{ask, is_interactive};
 use crate::output;
 use crate::output::failure::Failure;
-
-/// A terminal's longest line.
-const INPUT_BYTES_MAX: u64 = 4_096;
 
 pub async fn failover(fleet: &Fleet, args: &SwitchArgs, selected: &mut [Selected]) -> Result<(), Failure> {
     if !args.now || !may_ask(args) {
@@ -58,14 +54,7 @@ pub async fn two_registries(fleet: &Fleet, args: &SwitchArgs, selected: &[Select
 }
 
 fn may_ask(args: &SwitchArgs) -> bool {
-    !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal()
-}
-
-fn ask(question: &str) -> bool {
-    output::note(format!("{question} [y/N]"));
-    let mut input = String::new();
-    let read = io::stdin().lock().take(INPUT_BYTES_MAX).read_line(&mut input);
-    read.is_ok() && matches!(input.trim().to_lowercase().as_str(), "y" | "yes")
+    !args.yes && is_interactive()
 }
 
 pub fn warn_if_source_responds(selected: &mut Selected, reply: &AdvanceSwitchReply) {
