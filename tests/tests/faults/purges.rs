@@ -100,6 +100,7 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
         Admin::new(west.bootstrap()).create_topic(topic, 1, configs);
         load::fill(west.bootstrap(), topic, 1, 10, 10);
     }
+    Admin::new(west.bootstrap()).commit(group, input, 0, 10, "");
     let fleet = Fleet::start(1, 1);
     fleet.add_route("r", west, east, &["--include", "regrouped-.*", "--groups", group]);
     fleet.ok(&["route", "wait", "r"]);
@@ -192,6 +193,13 @@ fn a_reverse_route_deletes_only_originals_whose_copies_were_purged() {
     fleet.wait_for_codes(&["purge-blocked"]);
     assert_eq!(at_west.offsets(late, 0, false), (0, 120), "its first records were never copied");
     fleet.ok(&["verify", "--route", "repurged-back", "--topic", whole]);
+
+    fleet.ok(&["route", "pause", "repurged-back"]);
+    fleet.wait_for_table("it is released", TIMEOUT, |table| {
+        table.rows.in_route("repurged-back", &(whole.to_owned(), 0)).is_some_and(|row| row.state == "paused")
+    });
+    producer.send_all(whole, &records("not copied back yet", 7));
+    assert_eq!(fleet.json(&["verify", "--route", "repurged", "--topic", whole])["lag"], 7);
 }
 
 #[test]

@@ -29,6 +29,9 @@ impl Directions {
         let routes = client::routes(fleet).await?;
         let mut reverse = Vec::new();
         for partner in partners(&routes, name.as_str()) {
+            if own.is_switched {
+                own.reverse_groups.push(partner.group.clone());
+            }
             let mut topics = client::topics(fleet, &partner.name).await?;
             topics.retain(|topic| {
                 only.is_none_or(|only| only.as_str() == topic.target_topic)

@@ -28,6 +28,8 @@ pub struct Plan {
     pub target: ClusterConfig,
     /// The group with the route's committed offsets. `None` if the route was removed.
     pub group: Option<String>,
+    /// For a switched route: the groups of the routes that copy its target back.
+    pub reverse_groups: Vec<String>,
     pub partitions: Vec<Assignment>,
     /// All source topics of the route, also those that are not compared.
     pub topics: BTreeSet<String>,
@@ -152,6 +154,7 @@ impl Plan {
             source,
             target,
             group: Some(route.group),
+            reverse_groups: Vec::new(),
             partitions,
             topics: topics.into_iter().map(|row| row.topic).collect(),
             handed_over,
@@ -234,6 +237,7 @@ impl Plan {
             source: self.target.clone(),
             target: self.source.clone(),
             group: None,
+            reverse_groups: Vec::new(),
             partitions,
             topics: two_way.keys().cloned().collect(),
             handed_over: BTreeSet::new(),

@@ -121,6 +121,20 @@ impl Report {
         self.differences.extend(rows);
     }
 
+    /// After a switch, the target's records from these offsets on are new ones, and on their way to the source.
+    pub fn count_as_lag(&mut self, copied_back_until: &BTreeMap<(String, u32), i64>) {
+        let is_new = |row: &mut DifferenceRow| {
+            let until = copied_back_until.get(&(row.target_topic.clone(), row.partition));
+            let is_only_at_target = row.key.is_some() || matches!(row.difference.kind, Kind::Extra | Kind::Duplicate);
+            is_only_at_target && until.is_some_and(|until| row.difference.target_offset >= Some(*until))
+        };
+        let records: u64 = self.differences.extract_if(.., is_new).map(|row| row.difference.records).sum();
+        if self.lag == 0 {
+            self.is_switched = false;
+        }
+        self.lag += records;
+    }
+
     /// Adds the result for further topics, which a reverse route copies.
     pub fn add_reverse(&mut self, mut reverse: Self) {
         self.partitions += reverse.partitions;

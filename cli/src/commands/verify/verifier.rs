@@ -114,6 +114,7 @@ impl<'a> Verifier<'a> {
         let mut report = Report { left_out: plan.left_out.clone(), is_switched: plan.is_switched, ..Report::default() };
         let jobs = self.jobs(&mut report.left_out)?;
         self.connect_other_sources(&jobs);
+        let copied_back_until = self.read_reverse_offsets()?;
         let mut source_blocked = BTreeMap::new();
         let mut target_blocked = BTreeMap::new();
         for (job, outcome) in self.compare(jobs)? {
@@ -138,9 +139,26 @@ impl<'a> Verifier<'a> {
         }
         report_blocked(&plan.source.name, &*self.source, &source_blocked, &mut report)?;
         report_blocked(&plan.target.name, &*self.target, &target_blocked, &mut report)?;
+        report.count_as_lag(&copied_back_until);
         report.schema_notes = self.schemas.notes(|topic| report.differs_in(topic.as_str()));
         report.bytes = self.reader.fetched_bytes();
         Ok(report)
+    }
+
+    /// By target topic and partition. They must be read before the records, so that the source has all earlier ones.
+    fn read_reverse_offsets(&self) -> Result<BTreeMap<(String, u32), i64>, Failure> {
+        let mut offsets = BTreeMap::new();
+        for group in &self.plan.reverse_groups {
+            let committed = match self.target.group_offsets(group) {
+                // The reverse route copies nothing without that permission.
+                Err(error) if error.kind == ErrorKind::GroupDenied => continue,
+                committed => committed.map_err(|error| on(&self.plan.target, error))?,
+            };
+            for (TopicPartition { topic, partition }, offset) in committed {
+                offsets.insert((topic.to_string(), partition.0), offset.next_offset.0);
+            }
+        }
+        Ok(offsets)
     }
 
     /// Leaves out the topics that the source has deleted.
