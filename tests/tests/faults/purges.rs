@@ -147,7 +147,10 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
     }
     assert_healthy("r");
 
-    // After the end of a rolling switch, the application purges the copies.
+    // The application reads on. After the end of a rolling switch, it purges the copies.
+    let at_west = Admin::new(west.bootstrap());
+    at_west.commit(group, behind, 0, at_west.offsets(behind, 0, false).1, "");
+    Producer::new(west.bootstrap()).send_all(behind, &records("last", 5));
     fleet.ok(&["route", "switch", "r", "--rolling", "--topic", input]);
     fleet.ok(&["route", "switch", "r"]);
     let at_east = Admin::new(east.bootstrap());

@@ -7,6 +7,7 @@ use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::Side;
+use common::streams::is_purged;
 use kafka_core::batch::Batch;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::error::Error;
@@ -90,6 +91,8 @@ impl<'a> RouteCopies<'a> {
         let switched = self.state.routes().get(&id.route)?.settings.way_back_of.as_ref();
         let start = match (switched, offset_syncs) {
             (Some(_), Some(_)) => StartPosition::Latest,
+            // An application that has been at the target has purged the copies before the first offset sync.
+            (None, Some(_)) if is_purged(id.topic.as_str()) => StartPosition::Latest,
             _ => self.state.partitions().get(id)?.start,
         };
         Some(CopiedPartition {
