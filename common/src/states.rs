@@ -170,6 +170,15 @@ named_enums! {
         Quiet = "quiet",
     }
 
+    /// Whether a group would repeat no record if it moved now. Of several that apply, the first counts.
+    ExactMove {
+        No = "no",
+        /// It will, once its topics have writers in one cluster and it has read on.
+        NotYet = "not-yet",
+        Unknown = "unknown",
+        Yes = "yes",
+    }
+
     SwitchState {
         /// The route copies until the target has everything, and the source is quiet.
         Draining = "draining",

@@ -2,7 +2,7 @@
 
 use common::plural::{and_more, counted_with, listed_up_to};
 use common::shell::{self, Part};
-use common::states::{MigrationStage, WriteState};
+use common::states::{ExactMove, MigrationStage, WriteState};
 use jiff::Timestamp;
 use proto::v1::{ApplicationWrites, Migration, MigrationTopic, RemainingGroup};
 use serde::Serialize;
@@ -96,6 +96,9 @@ impl MigrationFields {
     fn brief(&self) -> String {
         let running = self.groups.iter().filter(|group| group.running);
         let running = running.map(|group| format!("{} ({})", group.name, group.clients_text(1)));
+        let (exact, inexact): (Vec<_>, Vec<_>) =
+            self.groups.iter().partition(|group| group.exact_move == ExactMove::Yes.name());
+        let inexact = inexact.iter().map(|group| format!("{} ({})", group.name, group.exact_move_text()));
         let one_way = self.topics.iter().filter(|topic| topic.needs_stop).map(|topic| &topic.topic);
         print::page(&[
             (
@@ -103,6 +106,8 @@ impl MigrationFields {
                 listed_up_to(NAMES_MAX, self.topics_in(WriteState::Active)),
             ),
             (format!("Running at {}", self.source).as_str(), listed_up_to(NAMES_MAX, running)),
+            ("Can move exactly", listed_up_to(NAMES_MAX, exact.iter().map(|group| &group.name))),
+            ("May move inexactly", listed_up_to(NAMES_MAX, inexact)),
             ("One-way topics", listed_up_to(NAMES_MAX, one_way)),
             ("Next", self.next_step.clone()),
         ])
@@ -132,6 +137,7 @@ pub struct TopicWritesRow {
     source_writes: WriteFields,
     target_writes: WriteFields,
     stranded_records: u64,
+    streams_group: Option<String>,
 }
 
 impl From<MigrationTopic> for TopicWritesRow {
@@ -144,6 +150,7 @@ impl From<MigrationTopic> for TopicWritesRow {
             source_writes: topic.source_writes.unwrap_or_default().into(),
             target_writes: topic.target_writes.unwrap_or_default().into(),
             stranded_records: topic.stranded_records,
+            streams_group: units::given(topic.streams_group),
         }
     }
 }
@@ -159,7 +166,10 @@ impl Row for TopicWritesRow {
 
     fn cells(&self) -> Vec<String> {
         let note = match self.stranded_records {
-            0 if self.needs_stop => "one-way: needs a stop".to_owned(),
+            0 if self.needs_stop => match &self.streams_group {
+                Some(group) => format!("one-way: needs a stop of {group}"),
+                None => "one-way: needs a stop".to_owned(),
+            },
             0 => String::new(),
             records => format!("{} stranded", counted_with(grouped(records), "record", ["is", "are"])),
         };
@@ -210,6 +220,9 @@ pub struct RemainingGroupRow {
     clients: Vec<ClientFields>,
     more_clients: u32,
     move_refusal: Option<String>,
+    exact_move: &'static str,
+    exact_move_reason: Option<String>,
+    two_sided_topics: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -220,6 +233,7 @@ struct ClientFields {
 
 impl From<RemainingGroup> for RemainingGroupRow {
     fn from(group: RemainingGroup) -> Self {
+        let exact_move = group.exact_move().name();
         let clients =
             group.clients.into_iter().map(|client| ClientFields { client_id: client.client_id, host: client.host });
         Self {
@@ -229,11 +243,22 @@ impl From<RemainingGroup> for RemainingGroupRow {
             clients: clients.collect(),
             more_clients: group.more_clients,
             move_refusal: units::given(group.move_refusal),
+            exact_move,
+            exact_move_reason: units::given(group.exact_move_reason),
+            two_sided_topics: group.two_sided_topics,
         }
     }
 }
 
 impl RemainingGroupRow {
+    pub fn exact_move_text(&self) -> String {
+        let verdict = self.exact_move.replace('-', " ");
+        match &self.exact_move_reason {
+            Some(reason) => format!("{verdict}: {reason}"),
+            None => verdict,
+        }
+    }
+
     pub fn clients_text(&self, shown_max: usize) -> String {
         if self.clients.is_empty() {
             return if self.running { "clients unknown" } else { "none" }.to_owned();
@@ -249,11 +274,15 @@ impl RemainingGroupRow {
 }
 
 impl Row for RemainingGroupRow {
-    const COLUMNS: &'static [Column] =
-        &[Column::text("GROUP"), Column::text("HOME"), Column::text("CLIENTS AT SOURCE")];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("GROUP"),
+        Column::text("HOME"),
+        Column::text("CLIENTS AT SOURCE"),
+        Column::prose("CAN MOVE EXACTLY"),
+    ];
 
     fn cells(&self) -> Vec<String> {
-        vec![self.name.clone(), self.home.clone(), self.clients_text(NAMES_MAX)]
+        vec![self.name.clone(), self.home.clone(), self.clients_text(NAMES_MAX), self.exact_move_text()]
     }
 }
 
@@ -267,8 +296,15 @@ mod tests {
         let quiet = ApplicationWrites { state: "quiet".into(), last_ms: None, none_since_ms: Some(1_700_000_000_000) };
         let topic = MigrationTopic { topic: "orders".into(), source_writes: Some(quiet), ..Default::default() };
         let clients = vec![GroupClient { client_id: "app\x1b".into(), host: "10.0.0.1".into() }; 5];
-        let group =
-            RemainingGroup { name: "g".into(), is_running: true, clients, more_clients: 2, ..Default::default() };
+        let group = RemainingGroup {
+            name: "g".into(),
+            is_running: true,
+            clients,
+            more_clients: 2,
+            exact_move: "not-yet".into(),
+            exact_move_reason: "why".into(),
+            ..Default::default()
+        };
         MigrationFields::from(Migration {
             stage: stage.to_string(),
             topics: vec![topic; 100],
@@ -286,7 +322,8 @@ mod tests {
             assert_eq!(text.lines().last().map(str::trim), Some("replisome route switch r"));
         }
         let text = fields(MigrationStage::Rolling).text();
-        for part in ["not since 2023-11-14T22:13:20Z  unknown", "on 10.0.0.1 and 4 more", "and 80 more"] {
+        for part in ["not since 2023-11-14T22:13:20Z  unknown", "on 10.0.0.1 and 4 more", "and 80 more", "not yet: why"]
+        {
             assert!(text.contains(part), "{part}:\n{text}");
         }
     }

@@ -52,7 +52,7 @@ fn applications_move_one_by_one_and_the_end_waits_only_for_those_at_the_source()
     let clients = json!([{ "client_id": "onward-billing-client", "host": "127.0.0.1" }]);
     wait_for_value("the clients at west", &clients, || left_to_move(&sites)["groups"][0]["clients"].clone());
     // Until both routes have synced once, the page says that the groups are not known.
-    let next = format!("group move {group}");
+    let next = format!("route switch r --topic {table}");
     wait_for_value("a page that lacks a client, a stop or the next command", &None, || {
         let page = sites.ok("route describe r").stdout;
         let has_all = page.contains("onward-billing-client")
@@ -61,6 +61,7 @@ fn applications_move_one_by_one_and_the_end_waits_only_for_those_at_the_source()
         (!has_all).then_some(page)
     });
 
+    wait_for_value("an exact move", &json!("yes"), || left_to_move(&sites)["groups"][0]["exact_move"].take());
     let mut read = member.stop().ids;
     sites.move_group(group, East);
     let member = sites.start_member(East, group, orders);

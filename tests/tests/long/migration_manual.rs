@@ -10,7 +10,7 @@ use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::consumer_groups;
 use replisome_tests::load::{Load, fill, usual_pace};
-use replisome_tests::manual::Manual;
+use replisome_tests::manual::{Manual, section};
 use replisome_tests::mirror_maker::MirrorMaker;
 use replisome_tests::{contents, mirror_maker_2, wait};
 
@@ -18,6 +18,7 @@ const MIGRATION: &str = include_str!("../../../docs/migration.md");
 const SWITCH: &str = include_str!("../../../docs/switch.md");
 const RECIPES: &str = include_str!("../../../docs/recipes.md");
 const MIRROR_MAKER: &str = include_str!("../../../docs/mirrormaker.md");
+const GO_BACK: &str = "## Go back";
 
 /// A user with a fleet, and the commands of the manual that are still to be run.
 struct User<'a> {
@@ -37,15 +38,15 @@ impl User<'_> {
         let west = Admin::new(self.west);
         let east = Admin::new(self.east);
         self.creates("orders", &[]);
-        west.commit("billing", "orders", 0, 600, "");
+        self.creates("customers", &[("cleanup.policy", "compact")]);
+        west.commit("shipping", "orders", 0, 600, "");
+        west.commit("billing", "orders", 0, 700, "");
         assert!(self.manual.run("route plan").contains("create"));
         self.manual.run("route add");
         self.manual.run("route wait");
-        self.manual.run("group move billing --route west-east --to east");
-        assert_eq!(east.committed("billing", "orders")[&0].offset, 300);
-        east.commit("billing", "orders", 0, 400, "");
-        self.manual.run("group move billing --route west-east --to west");
-        assert_eq!(west.committed("billing", "orders")[&0].offset, 700);
+        self.manual.run("group move shipping");
+        assert_eq!(east.committed("shipping", "orders")[&0].offset, 300);
+        east.commit("shipping", "orders", 0, 400, "");
     }
 
     /// Some producer writes during each command.
@@ -56,11 +57,19 @@ impl User<'_> {
         self.manual.run("route switch west-east --rolling --dry-run");
         self.manual.run("route switch west-east --rolling");
         let returning = produce_at(self.east);
+        self.manual.run("route switch west-east --topic");
         assert!(self.manual.run("route describe").contains("Left to move from west to east (rolling)"));
-        written += returning.stop();
-        self.manual.run("route switch west-east --cancel");
+        self.manual.run("group move billing");
 
-        self.manual.shell("replisome group move billing --route west-east --to east");
+        let mut way_back = Manual::new(section(MIGRATION, GO_BACK), &self.fleet);
+        way_back.run("group move billing");
+        way_back.run("route switch west-east-back --topic");
+        written += returning.stop();
+        way_back.run("route switch west-east --cancel");
+        way_back.run("group move shipping");
+        way_back.finish();
+        assert_eq!(Admin::new(self.west).committed("shipping", "orders")[&0].offset, 700);
+
         self.manual.shell("replisome route switch west-east --rolling");
         let moved = produce_at(self.east);
         written += staying.stop();
@@ -143,6 +152,10 @@ impl User<'_> {
                 wait_for_state(&self.fleet, &[group.to_owned()], "synced");
                 assert_eq!(there.committed(group, topic)[&0].offset, 300);
             }
+            if compacted.ends_with("-changelog") {
+                self.manual.run("route switch counts --rolling");
+                self.manual.run("group move counts");
+            }
         }
     }
 
@@ -215,7 +228,8 @@ fn each_command_of_the_manual_works() {
     let (fleet, west, east) = (Fleet::start(1, 1), source.bootstrap(), target.bootstrap());
     fleet.ok(&["cluster", "add", "west", "--bootstrap", west]);
     fleet.ok(&["cluster", "add", "east", "--bootstrap", east]);
-    let mut user = User { manual: Manual::new(MIGRATION, &fleet), fleet, source: &source, west, east };
+    let manual = Manual::new(&MIGRATION.replace(section(MIGRATION, GO_BACK), ""), &fleet);
+    let mut user = User { manual, fleet, source: &source, west, east };
     user.copies_and_moves_a_group();
     user.moves_the_producers();
     user.turns_to(&SWITCH.replace("west-east", "ledger"));

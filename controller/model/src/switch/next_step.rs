@@ -1,12 +1,26 @@
-//! What an operator does next in a migration: move the consumers, then the producers, then finish.
+//! What an operator does next in a migration.
+//!
+//! ```text
+//!   readers ─> rolling start ─> writers ─> tables ─> applications that read and write ─> Kafka Streams ─> end ─> verify
+//! ```
+//!
+//! Kafka does not show whether a group's application also writes, or who writes a topic. So readers and writers are never
+//! known to be done, and only precede the next step as advice. A command names a group only when what it may write at the
+//! target is copied back.
 
 use common::command;
+use common::ids::TopicName;
 use common::plural::{counted_with, grouped, listed_up_to};
 use common::shell::Command;
-use common::states::{CopyDirection, MigrationStage, WriteState};
+use common::states::{CopyDirection, ExactMove, MigrationStage, WriteState};
 use proto::v1::{Migration, MigrationTopic, RemainingGroup};
 
+use crate::state_topics::is_of_registry;
+
 const NAMES_MAX: usize = 3;
+
+/// What to do, and the command that follows it.
+type Step = (String, Command);
 
 /// What the table and the leader know about the route and its reverse route.
 #[derive(Clone, Debug, Default)]
@@ -27,16 +41,11 @@ pub struct RouteFacts {
 
 /// A message that ends with a command.
 pub fn next_step(migration: &Migration, facts: &RouteFacts) -> String {
-    let (text, command) = obstacle(migration, facts).unwrap_or_else(|| {
-        let (text, command) = consumers(migration, facts).unwrap_or_else(|| producers(migration, facts));
-        // Many routes are standbys for good.
-        let is_standby = MigrationStage::parse(&migration.stage) == Some(MigrationStage::Standby);
-        (if is_standby { format!("to migrate, {text}") } else { text }, command)
-    });
+    let (text, command) = obstacle(migration, facts).unwrap_or_else(|| progress(migration, facts));
     format!("{text}: {command}")
 }
 
-fn obstacle(migration: &Migration, facts: &RouteFacts) -> Option<(String, Command)> {
+fn obstacle(migration: &Migration, facts: &RouteFacts) -> Option<Step> {
     let Migration { route, source, target, .. } = migration;
     let stranded: u64 = migration.topics.iter().map(|topic| topic.stranded_records).sum();
     if facts.is_switching {
@@ -69,73 +78,166 @@ fn obstacle(migration: &Migration, facts: &RouteFacts) -> Option<(String, Comman
     Some((format!("a group has stayed at {target}; stop its consumers, then"), group_move(group, route, source)))
 }
 
-fn consumers(migration: &Migration, facts: &RouteFacts) -> Option<(String, Command)> {
-    let Migration { route, source, target, .. } = migration;
-    let is_switched = is_switched(migration);
-    if facts.needs_format && !is_switched {
-        return Some(("let applications move one by one".to_owned(), command!("replisome controller upgrade-format")));
+fn progress(migration: &Migration, facts: &RouteFacts) -> Step {
+    let stage = MigrationStage::parse(&migration.stage);
+    match stage {
+        Some(MigrationStage::Switched) => after_end(migration),
+        Some(MigrationStage::Rolling) => rolling_start(migration, facts)
+            .or_else(|| table(migration).or_else(|| application(migration)).map(|step| after_writers(migration, step)))
+            .unwrap_or_else(|| end(migration)),
+        _ => {
+            let (text, command) = if facts.needs_format {
+                ("let applications move one by one".to_owned(), command!("replisome controller upgrade-format"))
+            } else {
+                after_readers(migration, rolling_start(migration, facts).unwrap_or_else(|| end(migration)))
+            };
+            // Many routes are standbys for good.
+            (if stage == Some(MigrationStage::Standby) { format!("to migrate, {text}") } else { text }, command)
+        }
     }
-    // A switch takes the groups without members along.
-    let can_move = |group: &&RemainingGroup| {
-        let moves_alone = is_switched || group.is_running && !has_streams_state(migration, group);
-        group.home == *source && group.move_refusal.is_empty() && moves_alone
-    };
-    let group = migration.groups.iter().find(can_move)?;
-    let text = format!("stop the consumers of a group at {source}, and start them at {target} after");
-    Some((text, group_move(&group.name, route, target)))
 }
 
-fn producers(migration: &Migration, facts: &RouteFacts) -> (String, Command) {
-    let Migration { route, source, target, .. } = migration;
-    let running = names(migration.groups.iter().filter(|group| group.is_running).map(|group| &group.name));
-    if is_switched(migration) {
-        if !migration.groups.is_empty() {
-            return (format!("some groups still use {source}; to see their states"), command!("replisome group list"));
-        }
-        return (
-            "the route is switched; to compare both clusters".to_owned(),
-            command!("replisome verify --route {}", route),
-        );
+fn after_readers(migration: &Migration, (text, command): Step) -> Step {
+    let Migration { route, target, .. } = migration;
+    if !movable_groups(migration).any(|group| group.is_running && !has_streams_state(migration, group)) {
+        return (text, command);
     }
-    let topics = |direction: CopyDirection, is_meant: fn(&MigrationTopic) -> bool| {
-        let all = migration.topics.iter().filter(|topic| CopyDirection::parse(&topic.direction) == Some(direction));
-        names(all.filter(|topic| is_meant(topic)).map(|topic| &topic.topic))
-    };
+    let group_move = group_move("GROUP", route, target);
+    (
+        format!("stop each application that only reads, and start it at {target} after: {group_move}; next, {text}"),
+        command,
+    )
+}
+
+fn rolling_start(migration: &Migration, facts: &RouteFacts) -> Option<Step> {
+    if facts.refuses_rolling || topics(migration, CopyDirection::Forward).all(|topic| topic.needs_stop) {
+        return None;
+    }
+    let command = command!("replisome route switch {} --rolling", migration.route);
+    Some(("copy in both directions, so that producers can move".to_owned(), command))
+}
+
+fn after_writers(migration: &Migration, (text, command): Step) -> Step {
+    let Some(written) = rolling_topics(migration, WriteState::Active) else { return (text, command) };
+    (
+        format!("move the producers of {written} to {}, except those that also read; next, {text}", migration.target),
+        command,
+    )
+}
+
+/// A one-way topic. Those of Kafka Streams move with their group, and that of a registry moves last.
+fn table(migration: &Migration) -> Option<Step> {
+    let Migration { route, target, .. } = migration;
+    let table = topics(migration, CopyDirection::Forward).find(|topic| {
+        let moves_with_group = migration.groups.iter().any(|group| group.name == topic.streams_group);
+        !moves_with_group && !TopicName::new(&topic.topic).is_ok_and(|name| is_of_registry(&name))
+    })?;
     let switch = command!("replisome route switch {}", route);
-    if !facts.refuses_rolling && topics(CopyDirection::Forward, |topic| !topic.needs_stop).is_some() {
-        return ("copy in both directions, so that producers can move".to_owned(), switch.and("--rolling"));
+    let group = &table.streams_group;
+    if !group.is_empty() {
+        let text = format!("group {group} has moved without its internal topics; start it at {target} only after");
+        return Some((text, switch.with("--topic", internal_topics(migration, group))));
     }
+    let text = format!(
+        "stop only the producers of {}, move their groups if they have any, and start them at {target} after you have \
+         switched each one-way topic that they write",
+        table.topic
+    );
+    Some((text, switch.with("--topic", [&table.topic])))
+}
+
+/// The end takes along the groups without members, and stops those that waiting does not make exact.
+fn application(migration: &Migration) -> Option<Step> {
+    let Migration { route, target, .. } = migration;
+    let groups = movable_groups(migration).filter(|group| group.exact_move() != ExactMove::No);
+    let (group, is_streams) = groups
+        .map(|group| (group, has_streams_state(migration, group)))
+        .filter(|(group, is_streams)| group.is_running || *is_streams)
+        .min_by_key(|(group, is_streams)| (group.exact_move() != ExactMove::Yes, *is_streams))?;
+    let name = &group.name;
+    if group.exact_move() != ExactMove::Yes {
+        let text = format!("wait until group {name} can move exactly ({}); to check again", group.exact_move_reason);
+        return Some((text, command!("replisome route describe {}", route)));
+    }
+    if is_streams {
+        let text =
+            format!("stop the Kafka Streams application {name}, and start it at {target} with empty local state after");
+        return Some((text, group_move_with("--exact --with-topics", name, route, target)));
+    }
+    Some(stop_and_move(migration, group))
+}
+
+fn end(migration: &Migration) -> Step {
+    let Migration { route, source, target, groups, .. } = migration;
+    let running = groups.iter().filter(|group| group.is_running);
+    let resting = groups.iter().filter(|group| !group.is_running && group.exact_move() == ExactMove::NotYet);
     let tasks = [
-        topics(CopyDirection::Both, |topic| topic.source_state() == WriteState::Active)
+        rolling_topics(migration, WriteState::Active)
             .map(|topics| format!("move the producers of {topics} to {target}")),
-        topics(CopyDirection::Both, |topic| topic.source_state() == WriteState::Unknown)
+        rolling_topics(migration, WriteState::Unknown)
             .map(|topics| format!("check that nothing writes to {topics} at {source}")),
-        topics(CopyDirection::Forward, |_| true).map(|topics| format!("stop the producers of {topics}")),
-        running.map(|groups| format!("stop the consumers of {groups} at {source}")),
+        names(topics(migration, CopyDirection::Forward).map(|topic| &topic.topic))
+            .map(|topics| format!("stop the producers of {topics}")),
+        names(resting.map(|group| &group.name)).map(|groups| format!("let {groups} read on at {source}")),
+        names(running.map(|group| &group.name)).map(|groups| format!("stop the consumers of {groups} at {source}")),
     ];
     let tasks = Vec::from_iter(tasks.into_iter().flatten());
+    let switch = command!("replisome route switch {}", route);
     if tasks.is_empty() {
         return (format!("no application is seen at {source}; if jobs that seldom run have moved too, finish"), switch);
     }
     (format!("{}; then finish", tasks.join("; ")), switch)
 }
 
-fn is_switched(migration: &Migration) -> bool {
-    MigrationStage::parse(&migration.stage) == Some(MigrationStage::Switched)
+fn after_end(migration: &Migration) -> Step {
+    let Migration { route, source, .. } = migration;
+    if let Some(group) = movable_groups(migration).find(|group| group.exact_move() == ExactMove::Yes) {
+        return stop_and_move(migration, group);
+    }
+    if !migration.groups.is_empty() {
+        return (format!("some groups still use {source}; to see their states"), command!("replisome group list"));
+    }
+    ("the route is switched; to compare both clusters".to_owned(), command!("replisome verify --route {}", route))
 }
 
-/// Whether it is a Kafka Streams application that writes one-way topics, and so must move together with them.
+fn stop_and_move(migration: &Migration, group: &RemainingGroup) -> Step {
+    let Migration { route, source, target, .. } = migration;
+    let text = format!("stop the consumers of group {} at {source}, and start them at {target} after", group.name);
+    (text, group_move(&group.name, route, target))
+}
+
+fn movable_groups(migration: &Migration) -> impl Iterator<Item = &RemainingGroup> {
+    migration.groups.iter().filter(|group| group.home == migration.source && group.move_refusal.is_empty())
+}
+
+fn topics(migration: &Migration, direction: CopyDirection) -> impl Iterator<Item = &MigrationTopic> {
+    migration.topics.iter().filter(move |topic| topic.copy_direction() == Some(direction))
+}
+
+fn rolling_topics(migration: &Migration, at_source: WriteState) -> Option<String> {
+    let matching = topics(migration, CopyDirection::Both).filter(|topic| topic.source_state() == at_source);
+    names(matching.map(|topic| &topic.topic))
+}
+
 fn has_streams_state(migration: &Migration, group: &RemainingGroup) -> bool {
-    let one_way = migration.topics.iter().filter(|topic| topic.needs_stop);
-    let mut suffixes = one_way.filter_map(|topic| topic.topic.strip_prefix(group.name.as_str())?.strip_prefix('-'));
-    suffixes.any(|suffix| suffix.ends_with("-changelog") || suffix.ends_with("-repartition"))
+    internal_topics(migration, &group.name).next().is_some()
+}
+
+/// Those that are still copied only to the target.
+fn internal_topics<'a>(migration: &'a Migration, group: &'a str) -> impl Iterator<Item = &'a String> {
+    let own = migration.topics.iter().filter(move |topic| topic.streams_group == group);
+    own.filter(|topic| topic.copy_direction() == Some(CopyDirection::Forward)).map(|topic| &topic.topic)
 }
 
 fn group_move(group: &str, route: &str, to: &str) -> Command {
+    group_move_with("--exact", group, route, to)
+}
+
+fn group_move_with(flags: &'static str, group: &str, route: &str, to: &str) -> Command {
     if group.starts_with('-') {
-        return command!("replisome group move --route {} --to {} -- {}", route, to, group);
+        return command!("replisome group move --route {} --to {}", route, to).and(flags).with("--", [group]);
     }
-    command!("replisome group move {} --route {} --to {}", group, route, to)
+    command!("replisome group move {} --route {} --to {}", group, route, to).and(flags)
 }
 
 fn names<'a>(names: impl Iterator<Item = &'a String>) -> Option<String> {
@@ -153,17 +255,25 @@ mod tests {
         MigrationTopic { topic: name.into(), direction: direction.to_string(), source_writes, ..Default::default() }
     }
 
+    fn one_way(name: &str, streams_group: &str) -> MigrationTopic {
+        let topic = topic(name, CopyDirection::Forward, WriteState::Active);
+        MigrationTopic { needs_stop: true, streams_group: streams_group.into(), ..topic }
+    }
+
+    fn group(name: &str) -> RemainingGroup {
+        let exact_move = ExactMove::Yes.to_string();
+        RemainingGroup { name: name.into(), home: "west".into(), is_running: true, exact_move, ..Default::default() }
+    }
+
     /// Topic `orders` is written at west, and group `billing` runs there.
     fn migration(stage: MigrationStage, direction: CopyDirection) -> Migration {
-        let group =
-            RemainingGroup { name: "billing".into(), home: "west".into(), is_running: true, ..Default::default() };
         Migration {
             route: "r".into(),
             source: "west".into(),
             target: "east".into(),
             stage: stage.to_string(),
             topics: vec![topic("orders", direction, WriteState::Active)],
-            groups: vec![group],
+            groups: vec![group("billing")],
             ..Default::default()
         }
     }
@@ -178,9 +288,9 @@ mod tests {
     fn consumers_move_first_then_producers_and_then_the_switch_ends() {
         let facts = RouteFacts::default();
         let mut left = migration(MigrationStage::Standby, CopyDirection::Forward);
-        advises(&left, &facts, "to migrate", "group move billing --route r --to east");
+        advises(&left, &facts, "to migrate, stop each application that only reads", "route switch r --rolling");
         left.groups[0].is_running = false;
-        advises(&left, &facts, "both directions", "route switch r --rolling");
+        advises(&left, &facts, "to migrate, copy in both directions", "route switch r --rolling");
         left.stage = MigrationStage::Rolling.to_string();
         for (state, part) in [
             (WriteState::Active, "move the producers of orders to east"),
@@ -200,18 +310,48 @@ mod tests {
         left.topics[0].stranded_records = 2;
         advises(&left, &facts, "2 records are only at west", "route recover r");
         left.topics[0].stranded_records = 0;
-        advises(&left, &facts, "stop the consumers", "group move --route r --to east -- '-a b'");
+        advises(&left, &facts, "stop the consumers", "group move --route r --to east --exact -- '-a b'");
         left.groups.clear();
         advises(&left, &facts, "switched", "verify --route r");
     }
 
     #[test]
-    fn a_streams_application_stops_with_its_one_way_topics() {
+    fn tables_precede_the_groups_that_may_write_them_and_streams_and_the_registry_come_last() {
+        let facts = RouteFacts::default();
         let mut left = migration(MigrationStage::Rolling, CopyDirection::Both);
-        let changelog = topic("billing-sums-changelog", CopyDirection::Forward, WriteState::Active);
-        left.topics.push(MigrationTopic { needs_stop: true, ..changelog });
-        let stops = "stop the producers of billing-sums-changelog; stop the consumers of billing";
-        advises(&left, &RouteFacts::default(), stops, "route switch r");
+        left.groups.insert(0, group("app"));
+        left.topics.push(one_way("_schemas", ""));
+        left.topics.extend([one_way("app-a-changelog", "app"), one_way("app-b-repartition", "app")]);
+        left.topics.push(one_way("customers", ""));
+        advises(&left, &facts, "move the producers of orders to east, except", "route switch r --topic customers");
+        left.topics.pop();
+        advises(&left, &facts, "group billing", "group move billing --route r --to east --exact");
+        left.groups.pop();
+        left.groups[0].is_running = false;
+        advises(&left, &facts, "Kafka Streams", "group move app --route r --to east --exact --with-topics");
+        left.groups.pop();
+        advises(&left, &facts, "moved without", "route switch r --topic app-a-changelog --topic app-b-repartition");
+        left.topics.truncate(2);
+        advises(&left, &facts, "stop the producers of _schemas", "route switch r");
+    }
+
+    #[test]
+    fn a_group_is_told_to_move_only_when_that_is_exact() {
+        let facts = RouteFacts::default();
+        for (verdict, is_running, part, command) in [
+            (ExactMove::NotYet, true, "wait until group billing can move exactly (why)", "route describe r"),
+            (ExactMove::Unknown, true, "wait until group billing", "route describe r"),
+            (ExactMove::NotYet, false, "let billing read on at west", "route switch r"),
+            (ExactMove::No, true, "stop the consumers of billing", "route switch r"),
+        ] {
+            let mut left = migration(MigrationStage::Rolling, CopyDirection::Both);
+            left.groups[0].exact_move = verdict.to_string();
+            left.groups[0].exact_move_reason = "why".into();
+            left.groups[0].is_running = is_running;
+            advises(&left, &facts, part, command);
+            left.groups.push(group("other"));
+            advises(&left, &facts, "", "group move other --route r --to east --exact");
+        }
     }
 
     #[test]
@@ -225,7 +365,10 @@ mod tests {
             (RouteFacts { selects_groups: true, ..Default::default() }, "group list"),
             (RouteFacts { paused_route: Some("r".into()), ..Default::default() }, "route resume r"),
             (RouteFacts { paused_route: Some("r".into()), is_switching: true, ..Default::default() }, "status"),
-            (RouteFacts { stayed_group: Some("g".into()), ..Default::default() }, "group move g --route r --to west"),
+            (
+                RouteFacts { stayed_group: Some("g".into()), ..Default::default() },
+                "group move g --route r --to west --exact",
+            ),
         ] {
             advises(&left, &facts, "", command);
         }

@@ -53,7 +53,12 @@ fn group_section(view: View<'_>, migration: &MigrationFields, window: Window) ->
     let clients = format!("Clients at {}", migration.source);
     let rows = window.of(Vec::from_iter(&migration.groups));
     let row = |group: &&RemainingGroupRow| {
-        html! { td .prose { (text(&group.name)) } td { (group.home) } td .prose { (text(&group.clients_text(CLIENTS_MAX))) } }
+        html! {
+            td .prose { (text(&group.name)) }
+            td { (group.home) }
+            td .prose { (text(&group.clients_text(CLIENTS_MAX))) }
+            td .prose { (message(&group.exact_move_text())) }
+        }
     };
     let empty = html! { "No group is known to be left at " (migration.source) "." };
     html! {
@@ -61,7 +66,7 @@ fn group_section(view: View<'_>, migration: &MigrationFields, window: Window) ->
             h2 { "Consumer groups" }
             @if let Some(why) = &migration.groups_unknown { p .notice { "Groups can be missing: " (message(why)) } }
             @if let Some(why) = &migration.clients_unknown { p .notice { "Clients can be missing: " (message(why)) } }
-            (table(view, &["Group", "Home", clients.as_str()], &rows, empty, row))
+            (table(view, &["Group", "Home", clients.as_str(), "Can move exactly"], &rows, empty, row))
         }
     }
 }

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::states::MigrationStage;
+use common::streams::is_internal_topic;
 use kafka_core::client::admin::GroupMember;
 use leader::base::errors::RequestError;
 use leader::clusters::probes::BRIEFLY;
 use proto::v1;
 
-use super::View;
+use super::{View, exact_move};
 use crate::base::Server;
 use crate::views::groups;
 
@@ -51,8 +52,23 @@ pub(super) async fn add(server: &Server, view: &mut View) -> Result<(), RequestE
     migration.moved_groups = (all.len() - remaining.len()) as u32;
     migration.groups = remaining.into_values().collect();
     migration.groups.sort_by_key(|group| !group.is_running);
+    for topic in &mut migration.topics {
+        topic.streams_group = streams_group(&topic.topic, &all).unwrap_or_default().to_owned();
+    }
+    let are_read = view.syncs.iter().all(|sync| sync.is_complete() && sync.failure.is_none());
+    let syncs = if are_read { view.syncs.as_slice() } else { &[] };
+    for group in &mut migration.groups {
+        let statuses = Vec::from_iter(syncs.iter().filter_map(|sync| sync.group(&group.name)));
+        exact_move::predict(group, &statuses, &view.writers);
+    }
     view.migration.clients_unknown = add_clients(server, view).await.err().unwrap_or_default();
     Ok(())
+}
+
+/// Of the groups `a` and `a-b`, the second owns `a-b-sum-changelog`.
+fn streams_group<'a>(topic: &'a str, groups: &BTreeSet<String>) -> Option<&'a str> {
+    let mut prefixes = topic.rmatch_indices('-').map(|(end, _)| &topic[..end]);
+    prefixes.find(|prefix| groups.contains(*prefix) && is_internal_topic(prefix, topic))
 }
 
 /// The error tells why some clients are missing.
@@ -94,6 +110,14 @@ fn set_clients(group: &mut v1::RemainingGroup, members: &[GroupMember]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_internal_topic_belongs_to_the_longest_application_id() {
+        let groups = BTreeSet::from(["a", "a-b"].map(str::to_owned));
+        for (topic, owner) in [("a-b-sum-changelog", Some("a-b")), ("a-b-changelog", Some("a")), ("a-totals", None)] {
+            assert_eq!(streams_group(topic, &groups), owner, "{topic}");
+        }
+    }
 
     #[test]
     fn clients_are_distinct_and_bounded() {

@@ -1,17 +1,19 @@
 //! Shows what is left to move from the source of a route. Only the clients of groups are requested from a cluster; the
 //! leader knows the rest.
 
+mod exact_move;
 mod groups;
 mod topics;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::ClusterConfig;
-use common::ids::RouteName;
+use common::ids::{ClusterName, RouteName};
 use common::states::MigrationStage;
 use leader::LeaderHandle;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
+use leader::routes::groups::SyncResult;
 use model::switch::next_step::{RouteFacts, next_step};
 use model::switch::rolling;
 use model::table::{Feature, HomeCause, Route, State};
@@ -19,7 +21,9 @@ use model::topology::{Relation, Topology};
 use proto::v1;
 
 use crate::base::{Server, parse};
+use crate::views::groups::keepers;
 use crate::views::partitions::Observed;
+use exact_move::Writers;
 
 pub async fn get(server: &Server, request: v1::GetMigrationRequest) -> Result<v1::GetMigrationReply, RequestError> {
     let name: RouteName = parse::name(&request.route)?;
@@ -40,12 +44,16 @@ struct View {
     group_routes: Vec<RouteName>,
     /// The groups that a switch of the reverse route has left at the target. Some may be deleted by now.
     stayed_groups: BTreeSet<String>,
+    /// Of all routes between the two clusters, because a group moves as a whole.
+    syncs: Vec<SyncResult>,
+    writers: BTreeMap<String, Writers>,
 }
 
 impl View {
     fn of(handle: &LeaderHandle, requested: &RouteName) -> Result<Option<Self>, RequestError> {
         let errors = handle.topic_errors();
         let observed = Observed::of(handle);
+        let mut syncs = handle.groups();
         let state = handle.state();
         let name = state.rolling_of(requested).map_or(requested, |(forward, _)| forward);
         let route = lookup::route(&state, name)?;
@@ -68,19 +76,30 @@ impl View {
             stayed_group: None,
         };
         let stage = stage(&state, name, route);
+        let topics = topics::Topics { handle, observed: &observed, state: &state };
         let migration = v1::Migration {
             route: name.to_string(),
             source: route.settings.source.to_string(),
             target: route.settings.target.to_string(),
             stage: stage.to_string(),
-            topics: topics::Topics { handle, observed: &observed, state: &state }.rows(name, &reverses),
+            topics: topics.rows(name, &reverses),
             ..Default::default()
         };
         let stayed = route.groups_at_target.iter().filter(|(_, cause)| **cause == HomeCause::Stayed);
         let stayed_groups = stayed.map(|(group, _)| group.clone()).collect();
         let source = lookup::cluster(&state, &route.settings.source)?;
-        Ok(Some(Self { migration, facts, stage, source, group_routes, stayed_groups }))
+        let target = &route.settings.target;
+        let between = keepers(&state).filter(|name| connects(&state.routes()[*name], &source.name, target));
+        let syncs = between.map(|name| syncs.remove(name).unwrap_or_default()).collect();
+        let writers = topics.writers(&source.name, target);
+        Ok(Some(Self { migration, facts, stage, source, group_routes, stayed_groups, syncs, writers }))
     }
+}
+
+/// In either direction.
+fn connects(route: &Route, one: &ClusterName, other: &ClusterName) -> bool {
+    let ends = [&route.settings.source, &route.settings.target];
+    ends == [one, other] || ends == [other, one]
 }
 
 /// The routes that copy topics of this one back. Switches of single topics can have named different ones.

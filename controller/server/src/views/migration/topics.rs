@@ -1,10 +1,10 @@
 //! When applications last wrote to each topic. The route that reads a topic knows that. The route that writes it notices
 //! other producers only beside its own copies.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::clock::now_ms;
-use common::ids::{RouteName, TopicName};
+use common::ids::{ClusterName, RouteName, TopicName};
 use common::lag::Lag;
 use common::states::{CopyDirection, PartitionState, WriteState};
 use leader::LeaderHandle;
@@ -15,6 +15,8 @@ use model::state_topics::is_repartition;
 use model::table::{ConfigBaseline, HandedTopic, Route, State};
 use proto::v1;
 
+use super::connects;
+use super::exact_move::Writers;
 use crate::views::partitions::Observed;
 
 /// How long a topic counts as written after its last record.
@@ -63,10 +65,27 @@ impl Topics<'_> {
                 source_writes: Some(at_source),
                 target_writes: Some(at_target),
                 stranded_records: route.handed_over(name).map_or(0, HandedTopic::records),
+                streams_group: String::new(),
             });
         }
         rows.sort_by_key(|row| (row.stranded_records == 0, row.source_state(), !row.needs_stop));
         rows
+    }
+
+    /// Of the routes that roll between two clusters, by the names of the topics at the first.
+    pub fn writers(&self, here: &ClusterName, there: &ClusterName) -> BTreeMap<String, Writers> {
+        let mut writers = BTreeMap::new();
+        for (name, route) in self.state.routes() {
+            let Some(rolling) = &route.rolling else { continue };
+            if !connects(route, here, there) {
+                continue;
+            }
+            for row in self.rows(name, &[&rolling.back]) {
+                let topic = if route.settings.source == *here { &row.topic } else { &row.target_topic };
+                writers.insert(topic.clone(), Writers::of(&row));
+            }
+        }
+        writers
     }
 
     /// `None` if the route does not copy this source topic.

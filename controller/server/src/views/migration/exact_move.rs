@@ -1,0 +1,136 @@
+//! Predicts whether a group would repeat no record if it stopped and moved now. Pure. Only the move itself can be sure,
+//! because it sees the group's last commits.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::plural::listed;
+use common::states::{CopyDirection, ExactMove, WriteState};
+use leader::routes::groups::{GroupState, GroupStatus, Position, RereadReason};
+use proto::v1;
+
+/// Where applications write a topic.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Writers {
+    OneCluster,
+    BothClusters,
+    Unknown,
+}
+
+type Obstacle = (ExactMove, String);
+
+/// `statuses` has the group in each route between the two clusters. `writers` is by the topics' names at its home.
+pub(super) fn predict(group: &mut v1::RemainingGroup, statuses: &[&GroupStatus], writers: &BTreeMap<String, Writers>) {
+    let positions = || statuses.iter().flat_map(|status| &status.positions);
+    let topics = BTreeSet::from_iter(positions().map(|position| position.source.topic.as_str()));
+    let written_by = |wanted: Writers| {
+        let matching = topics.iter().filter(|topic| writers.get(**topic) == Some(&wanted));
+        Vec::from_iter(matching.map(|topic| (*topic).to_owned()))
+    };
+    group.two_sided_topics = written_by(Writers::BothClusters);
+    let unwatched = written_by(Writers::Unknown);
+
+    let mut obstacles = Vec::new();
+    if !group.move_refusal.is_empty() {
+        obstacles.push((ExactMove::No, group.move_refusal.clone()));
+    }
+    if !group.two_sided_topics.is_empty() {
+        let topics = listed(&group.two_sided_topics);
+        obstacles.push((ExactMove::NotYet, format!("both clusters have writers of {topics}")));
+    }
+    if !unwatched.is_empty() {
+        obstacles.push((ExactMove::Unknown, format!("both clusters may have writers of {}", listed(&unwatched))));
+    }
+    if statuses.is_empty() {
+        obstacles.push((ExactMove::Unknown, "its offsets are not read".to_owned()));
+    }
+    let mut uncopied = statuses.iter().flat_map(|status| &status.uncopied_topics);
+    if let Some(topic) = uncopied.find(|topic| !topics.contains(topic.as_str())) {
+        obstacles.push((ExactMove::No, format!("no route copies its offsets in {topic}")));
+    }
+    obstacles.extend(statuses.iter().filter_map(|status| in_state(&status.state)));
+    obstacles.extend(positions().filter_map(at_position));
+
+    let worst = obstacles.into_iter().min_by_key(|(verdict, _)| *verdict);
+    let (verdict, reason) = worst.unwrap_or((ExactMove::Yes, String::new()));
+    group.exact_move = verdict.to_string();
+    group.exact_move_reason = reason;
+}
+
+fn in_state(state: &GroupState) -> Option<Obstacle> {
+    match state {
+        GroupState::Failing(error) => Some((ExactMove::Unknown, error.to_string())),
+        GroupState::InUse | GroupState::Ahead => {
+            Some((ExactMove::No, "it has members or commits of its own in both clusters".to_owned()))
+        }
+        GroupState::Synced | GroupState::Copying | GroupState::Incomplete => None,
+    }
+}
+
+/// A position that is ahead of the copy is no obstacle, because a move waits for the copy.
+fn at_position(position: &Position) -> Option<Obstacle> {
+    let topic = &position.source.topic;
+    if position.missing > 0 {
+        return Some((ExactMove::NotYet, format!("it must first read records of {topic} that only its home has")));
+    }
+    match &position.reread_reason {
+        Some(RereadReason::TwoWriters) => Some((
+            ExactMove::NotYet,
+            format!("it must first read past the part of {topic} that was written in both clusters"),
+        )),
+        Some(reason) => Some((ExactMove::No, reason.to_string())),
+        None if position.next_at_target.is_none() => {
+            Some((ExactMove::Unknown, format!("its offsets in {topic} are not translated yet")))
+        }
+        None if position.is_copied && !position.is_exact => {
+            Some((ExactMove::No, format!("its offsets in {topic} have no exact translation")))
+        }
+        None => None,
+    }
+}
+
+impl Writers {
+    pub fn of(topic: &v1::MigrationTopic) -> Self {
+        if topic.copy_direction() != Some(CopyDirection::Both) {
+            return Self::OneCluster;
+        }
+        match (topic.source_state(), topic.target_state()) {
+            (WriteState::Active, WriteState::Active) => Self::BothClusters,
+            (WriteState::Quiet, _) | (_, WriteState::Quiet) => Self::OneCluster,
+            _ => Self::Unknown,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rolling_topic_has_one_side_only_if_the_other_is_known_to_be_quiet() {
+        let writes = |state: &str| Some(v1::ApplicationWrites { state: state.into(), ..Default::default() });
+        for (direction, source, target, expected) in [
+            ("both", "active", "active", Writers::BothClusters),
+            ("both", "active", "unknown", Writers::Unknown),
+            ("both", "quiet", "unknown", Writers::OneCluster),
+            ("both", "active", "quiet", Writers::OneCluster),
+            ("forward", "active", "unknown", Writers::OneCluster),
+        ] {
+            let topic = v1::MigrationTopic {
+                direction: direction.into(),
+                source_writes: writes(source),
+                target_writes: writes(target),
+                ..Default::default()
+            };
+            assert_eq!(Writers::of(&topic), expected, "{topic:?}");
+        }
+    }
+
+    #[test]
+    fn a_group_that_is_unread_or_refused_is_not_exact() {
+        for (refusal, expected) in [("", ExactMove::Unknown), ("it is a share group", ExactMove::No)] {
+            let mut group = v1::RemainingGroup { move_refusal: refusal.into(), ..Default::default() };
+            predict(&mut group, &[], &BTreeMap::new());
+            assert_eq!(group.exact_move(), expected);
+        }
+    }
+}
