@@ -1,9 +1,11 @@
 //! Runs one admin command against the controllers of a fleet; never retries.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use super::Fleet;
-use super::cli::{Output, run};
+use super::cli::{Cli, Output, run};
 
 impl Fleet {
     /// Runs an admin command.
@@ -15,9 +17,18 @@ impl Fleet {
     /// Runs an admin command with these controller addresses only.
     #[track_caller]
     pub fn cli_at(&self, controllers: &str, args: &[&str]) -> Output {
-        let environment: Vec<(&str, &str)> =
-            self.environment.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-        run(&[args, &["--controllers", controllers]].concat(), &environment)
+        run(&[args, &["--controllers", controllers]].concat(), &self.variables())
+    }
+
+    /// Runs an admin command that may use up its default timeouts.
+    pub fn cli_within(&self, limit: Duration, args: &[&str]) -> Output {
+        let controllers = self.addresses().join(",");
+        let cli = Cli { limit, environment: &self.variables() };
+        cli.run(&[args, &["--controllers", &controllers]].concat()).unwrap_or_else(|unfinished| panic!("{unfinished}"))
+    }
+
+    fn variables(&self) -> Vec<(&str, &str)> {
+        self.environment.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
     }
 
     /// Runs an admin command that must succeed.

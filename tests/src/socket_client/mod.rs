@@ -4,6 +4,7 @@
 //!
 //! It never compresses, and reads no compressed batch. It panics at each error that is not retriable.
 
+mod access;
 mod admin;
 mod fetch;
 mod groups;
@@ -20,6 +21,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FindCoordinatorRequest, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
+pub use access::{Operation, Resource};
 pub use groups::Member;
 pub use produce::{Appended, Batch, TransactionalProducer};
 

@@ -3,6 +3,7 @@
 
 mod backlogs;
 mod compacted_transactions;
+mod company;
 mod disaster_manual;
 mod durable_topics;
 mod fillers;
