@@ -11,8 +11,8 @@ use common::lag::Lag;
 use common::plural::counted;
 use common::states::SwitchState;
 use futures_util::future::join_all;
-use model::switch::QUIET;
 use model::switch::request::Validity;
+use model::switch::{Check, QUIET};
 use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{AdvanceSwitchReply, AdvanceSwitchRequest, CancelSwitchRequest, ChangeReply, StartSwitchRequest};
 use tokio::time::sleep;
@@ -231,7 +231,10 @@ impl<'a> Switch<'a> {
 
     fn remedy_for_timeout(&self, is_paused: bool) -> String {
         let Selected { route, plan, .. } = &self.selected;
-        if is_paused || plan.now || plan.rolling {
+        if plan.now {
+            return "repeat the command after a look at `replisome status`".to_owned();
+        }
+        if is_paused || plan.rolling || self.reply.as_ref().is_some_and(has_other_cause) {
             return "repeat the command after a look at `replisome status`, if necessary with a longer --wait"
                 .to_owned();
         }
@@ -304,6 +307,12 @@ impl<'a> Switch<'a> {
     fn into_report(self) -> Report {
         Report { selected: self.selected, reply: self.reply, ending: self.ending.expect("all switches have ended") }
     }
+}
+
+/// Whether a switch waits for something that neither running applications nor a lost source explain.
+fn has_other_cause(reply: &AdvanceSwitchReply) -> bool {
+    let mut obstacles = reply.checks.iter().cloned().map(Check::from).filter(Check::is_obstacle);
+    lag_of(reply).current().is_some() && obstacles.any(|check| !check.is_traffic())
 }
 
 /// `None` if a switch waits for more than the end of its quiet period.

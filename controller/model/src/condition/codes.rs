@@ -83,12 +83,10 @@ codes! {
     /// A client property of an unused cluster is wrong.
     ClusterMisconfigured = "cluster-misconfigured" => Rule::new(Clusters, Warning),
     /// The source lacks topics that the route knew.
-    SourceReplaced = "source-replaced" =>
-        Rule::at_switch(Clusters).stops("source", Risk::OtherCluster).if_unknown(Effect::Stop),
+    SourceReplaced = "source-replaced" => Rule::at_switch(Clusters).stops("source", Risk::OtherCluster),
     /// The target lacks topics that the route knew. This also stops a failover.
     TargetReplaced = "target-replaced" =>
-        Rule::at_switch(Clusters).stops("target", Risk::OtherCluster).if_unknown(Effect::Stop)
-            .in_failover(Effect::Stop),
+        Rule::at_switch(Clusters).stops("target", Risk::OtherCluster).in_failover(Effect::Stop),
 
     // What a route covers
 

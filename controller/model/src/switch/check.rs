@@ -101,7 +101,9 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
     const NAMED_MAX: usize = 3;
     let obstacles: Vec<&Check> = checks.iter().filter(|check| check.is_obstacle()).collect();
     let mut texts: Vec<String> = obstacles.iter().take(NAMED_MAX).map(|check| check.text()).collect();
-    let risks: BTreeSet<&str> = obstacles.iter().filter_map(|check| check.risk).map(Risk::name).collect();
+    // A wait for a risk means that it is unknown, as after a timeout. Nobody should accept what a retry can rule out.
+    let stops = obstacles.iter().filter(|check| check.result == Verdict::Stop);
+    let risks: BTreeSet<&str> = stops.filter_map(|check| check.risk).map(Risk::name).collect();
     if !risks.is_empty() {
         let names = Vec::from_iter(risks);
         let is_about_schemas = names == [Risk::MissingSchemas.name()];
@@ -159,7 +161,21 @@ impl From<v1::SwitchCheck> for Check {
 
 #[cfg(test)]
 mod tests {
+    use super::super::readiness_test::plan;
     use super::*;
+
+    #[test]
+    fn an_unknown_state_neither_stops_nor_offers_a_risk() {
+        // No timeout causes these, and no wait ends them.
+        let lasting = [Code::KeysNotCompared, Code::OffsetsDiffer];
+        for code in Code::ALL.iter().filter(|code| !lasting.contains(code)) {
+            for now in [false, true] {
+                let obstacle = obstacle_by(&[Condition::unknown(*code, "no response")], &plan(now, &[]));
+                let wait = Obstacle::WaitingFor("unknown: no response".to_owned());
+                assert!(obstacle.is_none_or(|obstacle| obstacle == wait), "{code}");
+            }
+        }
+    }
 
     #[test]
     fn a_refusal_for_schemas_has_the_summary_then_the_findings_then_the_remedy() {

@@ -112,7 +112,7 @@ fn a_failover_needs_the_target_but_no_worker() {
     let mut switch = Switch::new(true);
     let lost = listing(Lag::UNKNOWN, Vec::new());
     switch.target = CheckOutcome::Unknown;
-    assert_refuses(switch.at(0, Stage::Draining, &lost), "--accept other-cluster");
+    assert_waits(switch.at(0, Stage::Draining, &lost), "unknown");
     switch.target = CheckOutcome::Passed;
     assert_eq!(switch.at(4, Stage::Draining, &lost), Step::Pause);
     assert_waits(switch.at(4, Stage::Paused, &lost), "have released");

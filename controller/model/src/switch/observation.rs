@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::command;
 use common::ids::TopicName;
 use common::lag::{Basis, Lag};
 use common::plural::listed;
+use common::reason::Reason;
 use common::record_rules::RecordFilter;
 use common::states::{OffsetsState, RouteState, TopicState};
 use proto::v1;
 
 use super::groups::Groups;
 use super::rolling;
+use crate::condition::{Code, Condition};
 use crate::table::SwitchPlan;
 
 /// The rows of one route.
@@ -26,6 +29,8 @@ pub struct Listing {
 #[derive(Clone, Debug)]
 pub struct Observation {
     pub(super) route: String,
+    /// The name of its target.
+    target: String,
     pub(super) is_route_paused: bool,
     pub(super) filter: RecordFilter,
     pub(super) had_filter: bool,
@@ -82,6 +87,8 @@ pub(super) struct Topics {
     pub waiting: BTreeSet<String>,
     /// Those of them that are paused, and are known to lack records.
     pub paused: BTreeSet<String>,
+    /// Those of them whose targets lack partitions, with the target names and the needed counts.
+    pub narrow: BTreeMap<String, (TopicName, u32)>,
     /// Other producers have written to their copies.
     pub shared: BTreeSet<String>,
     /// Their copies have lost records for good.
@@ -98,6 +105,7 @@ impl Observation {
         let state = RouteState::parse(&route.state);
         let mut observed = Self {
             route: route.name.clone(),
+            target: route.target.clone(),
             is_route_paused: state == Some(RouteState::Paused),
             may_lack_topics: !matches!(state, Some(RouteState::Running | RouteState::Paused)),
             filter: route.spec().options.record_filter(),
@@ -148,7 +156,14 @@ impl Observation {
         // Even if the new topic is empty, groups would get the records of the deleted one.
         let awaits_decision = topic.source_recreated && topic.reason.as_ref().is_some_and(|reason| !reason.heals);
         let may_lag_by_copies = ends_rolling && !is_paused && topic.reason.is_none() && lag.current().is_some();
-        let is_behind = lag != Lag::ZERO && !may_lag_by_copies || awaits_decision;
+        let mut is_behind = lag != Lag::ZERO && !may_lag_by_copies || awaits_decision;
+        // The source of a rolling topic is never confirmed without all partitions, even if the further ones are empty.
+        if (is_behind || ends_rolling)
+            && let Some(Reason::TooFewPartitions { topic: target, source, .. }) = topic.reason.clone().map(Reason::from)
+        {
+            self.topics.narrow.insert(topic.topic.clone(), (target, source));
+            is_behind = true;
+        }
         let findings = [
             (&mut self.topics.behind, is_behind),
             (&mut self.topics.waiting, is_behind && (is_paused || topic.reason.is_some())),
@@ -228,6 +243,15 @@ impl Observation {
         self.topics.shared.extend(topics.iter().map(TopicName::to_string));
     }
 
+    /// No switch adds them, because producers at the target would then send keys to other partitions.
+    pub(super) fn missing_partitions(&self) -> Option<Condition> {
+        let (topic, count) = self.topics.narrow.values().next()?;
+        let grow = command!("kafka-topics --bootstrap-server BROKER --alter --topic {} --partitions {}", topic, count);
+        let detail = format!("cluster {} has too few partitions", self.target);
+        let condition = Condition::failed(Code::CopyingWaits, detail, format!("add them there, as in {grow}"));
+        Some(condition.about(self.topics.narrow.keys()))
+    }
+
     /// Why the source is not quiet or not completely copied. `before` is the previous observation.
     pub(super) fn obstacles(&self, before: &Self) -> Vec<String> {
         let earlier: BTreeSet<_> =
@@ -244,11 +268,10 @@ impl Observation {
         if !active.is_empty() {
             texts.push(format!("these topics still receive records or are being copied: {}", listed(active)));
         }
-        if !self.topics.waiting.is_empty() {
-            texts.push(format!(
-                "these topics wait or are paused, and can lack records: {}",
-                listed(&self.topics.waiting)
-            ));
+        texts.extend(self.missing_partitions().as_ref().map(Condition::note));
+        let waiting = self.topics.waiting_otherwise();
+        if !waiting.is_empty() {
+            texts.push(format!("these topics wait or are paused, and can lack records: {}", listed(waiting)));
         }
         texts.extend(self.group_obstacle(before));
         texts
@@ -256,6 +279,11 @@ impl Observation {
 }
 
 impl Topics {
+    /// Those that wait for something else than partitions.
+    pub fn waiting_otherwise(&self) -> Vec<&String> {
+        self.waiting.iter().filter(|topic| !self.narrow.contains_key(*topic)).collect()
+    }
+
     /// The start of a rolling switch allows a low lag, but needs a worker even for a partition without lag.
     fn judge_for_start(&mut self, route: &v1::Route, topic: &v1::Topic, is_copying: bool) {
         let name = &topic.topic;

@@ -128,9 +128,13 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
     }
     conditions.extend(unread_topics(observed));
     // Without its source, each topic waits.
-    if !topics.waiting.is_empty() && !plan.now {
-        let waiting = Condition::failed(Code::CopyingWaits, "waiting or paused", "see `replisome topic list`");
-        conditions.push(waiting.about(&topics.waiting));
+    if !plan.now {
+        conditions.extend(observed.missing_partitions());
+        let names = topics.waiting_otherwise();
+        if !names.is_empty() {
+            let waiting = Condition::failed(Code::CopyingWaits, "waiting or paused", "see `replisome topic list`");
+            conditions.push(waiting.about(names));
+        }
     }
     conditions.extend(lost_copies(observed));
     if conditions.is_empty() {

@@ -143,8 +143,8 @@ fn only_the_target_can_stop_a_failover() {
     use CheckOutcome::{Failed, Passed, Unknown};
     for (subject, outcome, usually, now) in [
         ("source", Passed, Verdict::Ok, Verdict::Ok),
-        ("source", Unknown, Verdict::Stop, Verdict::Accepted),
-        ("target", Unknown, Verdict::Stop, Verdict::Stop),
+        ("source", Unknown, Verdict::Wait, Verdict::Accepted),
+        ("target", Unknown, Verdict::Wait, Verdict::Wait),
         ("target", Failed, Verdict::Stop, Verdict::Stop),
         ("stranded", Failed, Verdict::Stop, Verdict::Accepted),
         ("stranded", Unknown, Verdict::Wait, Verdict::Accepted),

@@ -1,6 +1,7 @@
 use common::by_side::BySide;
 use common::ids::TopicId;
 use common::lag::{Basis, Lag};
+use common::reason::Reason;
 use kafka_core::client::admin::TopicDescription;
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
@@ -169,4 +170,15 @@ fn a_cancel_waits_for_groups_that_only_the_forward_route_selects() {
     listing.route.rolling_with = "forward".into();
     listing.groups.age_ms = Some(0);
     assert_eq!(Observation::of(&listing, &Switch::new(false).plan).groups_left().count(), 1);
+}
+
+#[test]
+fn a_cancel_names_missing_partitions_even_if_they_are_empty() {
+    let mut listing = listing(Lag::ZERO, Vec::new());
+    listing.route.target = "west".into();
+    listing.topics[0].rolling = true;
+    listing.topics[0].reason =
+        Some(Reason::TooFewPartitions { topic: "a".parse().unwrap(), source: 3, target: 2 }.into());
+    assert_waits(Switch::new(false).at(0, Stage::Draining, &listing), "cluster west has too few partitions: a; add");
+    assert_eq!(Switch::new(true).at(0, Stage::Draining, &listing), Step::Pause);
 }

@@ -35,6 +35,8 @@ pub struct SwitchRun {
 pub struct SwitchWork {
     pub machine: Machine,
     pub searches: OpenSearches,
+    /// Whether both clusters are known to return producer ids. That check can take a scratch topic, so it passes once.
+    pub has_checked_producer_ids: bool,
     /// Set once the last pass over the schemas has begun.
     pub schemas: Option<LastPass>,
 }

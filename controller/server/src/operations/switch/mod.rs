@@ -73,25 +73,32 @@ pub async fn start(server: &Server, request: v1::StartSwitchRequest) -> Result<v
         Err(Mismatch::Conflict(text)) => return Err(RequestError::Conflict(text)),
     }
     let topics = plan.topics.clone();
-    let notes = check_before_wait(server, &route, &plan).await?;
+    let conditions = check_before_wait(server, &route, &plan).await?;
+    let has_checked_producer_ids = plan.rolling && obstacle_by(&conditions, &plan).is_none();
     server.change(context, Command::StartSwitch { route: route.clone(), plan }, Vec::new()).await?;
     let state = leading.handle.state();
     let Some(switch) = lookup::route(&state, &route)?.switch_of(&topics) else {
         return Err(Rejection::RouteChanged(route).into());
     };
     let run = leading.switches.of(&state, switch.id);
+    if has_checked_producer_ids && let Ok(mut work) = run.work.try_lock() {
+        work.has_checked_producer_ids = true;
+    }
     run.set_failure(None);
     run.end_request();
-    Ok(v1::StartSwitchReply { notes, ..reply(switch.state()) })
+    Ok(v1::StartSwitchReply { notes: scratch_notes(&conditions), ..reply(switch.state()) })
 }
 
 /// Refuses what no wait can mend. For example, a source that another route feeds never gets quiet.
-/// Returns notes on what the checks have left behind.
-async fn check_before_wait(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<String>, RequestError> {
+/// Returns the findings about producer ids.
+async fn check_before_wait(
+    server: &Server,
+    route: &RouteName,
+    plan: &SwitchPlan,
+) -> Result<Vec<Condition>, RequestError> {
     let judge = |conditions: &[Condition]| {
-        let left = conditions.iter().filter(|condition| condition.code == Code::ScratchTopicLeft);
-        let notes = Vec::from_iter(left.map(Condition::note));
-        let Some(Obstacle::Refusal(why)) = obstacle_by(conditions, plan) else { return Ok(notes) };
+        let Some(Obstacle::Refusal(why)) = obstacle_by(conditions, plan) else { return Ok(()) };
+        let notes = scratch_notes(conditions);
         let effect = if notes.is_empty() { "nothing was changed".to_owned() } else { notes.join("; ") };
         let is_cause = |one: &&Condition| {
             one.state == ConditionState::Failed && matches!(one.code, Code::TopicsUnmatched | Code::PatternComma)
@@ -100,11 +107,18 @@ async fn check_before_wait(server: &Server, route: &RouteName, plan: &SwitchPlan
         Err(RequestError::Conflict(format!("{causes}{why}; {effect}")))
     };
     judge(&coverage::before_switch(&server.checker().await?, route, plan).await?)?;
-    let mut notes = judge(&checks::check_plan(server, route, plan).await?)?;
-    if plan.rolling {
-        notes.extend(judge(&producer_ids::check(server, route, ScratchTopic::Allowed).await?)?);
+    judge(&checks::check_plan(server, route, plan).await?)?;
+    if !plan.rolling {
+        return Ok(Vec::new());
     }
-    Ok(notes)
+    let conditions = producer_ids::check(server, route, ScratchTopic::Allowed).await?;
+    judge(&conditions)?;
+    Ok(conditions)
+}
+
+/// What the checks have left behind.
+fn scratch_notes(conditions: &[Condition]) -> Vec<String> {
+    conditions.iter().filter(|condition| condition.code == Code::ScratchTopicLeft).map(Condition::note).collect()
 }
 
 pub async fn advance(

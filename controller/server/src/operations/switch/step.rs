@@ -108,7 +108,7 @@ impl Execution<'_> {
         match step {
             Step::Stay(why) => obstacle = Some(why),
             Step::CheckClusters => {
-                let checks = checks::for_step(self.server, route, &self.switch.plan).await?;
+                let checks = checks::for_step(self.server, route, &self.switch.plan, self.work).await?;
                 self.work.machine.on_cluster_checks(checks, Instant::now().into_std());
             }
             Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),

@@ -27,11 +27,12 @@ use leader::routes::topics::selection::{Described, describe};
 use leader::routes::topics::{markers, settings};
 use leader::routes::{checks, coverage, filters, open_transactions, stranded, tombstones};
 use model::condition::{Code, Condition, ConditionState, Needs, merge_topics, refresh};
-use model::switch::{Neighbours, reverse};
+use model::switch::{Neighbours, refusal_by, reverse};
 use model::table::SwitchPlan;
 use model::topology::Topology;
 use proto::v1;
 
+use crate::base::switches::SwitchWork;
 use crate::base::{Server, parse};
 use producer_ids::ScratchTopic;
 
@@ -64,8 +65,14 @@ pub async fn for_step(
     server: &Server,
     route: &RouteName,
     plan: &SwitchPlan,
+    work: &mut SwitchWork,
 ) -> Result<Vec<v1::RouteCheck>, RequestError> {
-    let fresh = check_all(server, route, plan).await?;
+    let mut fresh = check_all(server, route, plan).await?;
+    if plan.rolling && !work.has_checked_producer_ids {
+        let found = producer_ids::check(server, route, ScratchTopic::Allowed).await?;
+        work.has_checked_producer_ids = refusal_by(&found, plan).is_none();
+        fresh.extend(found);
+    }
     with_earlier(server, route.clone(), plan, fresh).await
 }
 
@@ -211,7 +218,9 @@ async fn identity(
         Ok(findings) => findings,
         Err(error) => {
             let error = if known.is_empty() { error } else { error.without_advice_on_settings() };
-            return Condition::unknown(code, format_args!("cluster {name} cannot be checked: {error}"));
+            let remedy = if error.is_retryable() { "" } else { "correct that, or add --accept other-cluster" };
+            let detail = format!("cluster {name} cannot be checked: {error}");
+            return Condition::unknown(code, detail).with_remedy(remedy);
         }
     };
     let summary = match findings.len() {

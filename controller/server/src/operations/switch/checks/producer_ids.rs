@@ -27,7 +27,6 @@ const SCRATCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ScratchTopic {
-    /// No condition is unknown then.
     Allowed,
     /// For a dry run.
     Forbidden,
@@ -84,9 +83,7 @@ impl Query {
             }
             (Err(error), _) => Err(error),
         };
-        result.unwrap_or_else(|error| {
-            vec![untested(&cluster, &error.to_string()).with_remedy("repeat the command when it responds")]
-        })
+        result.unwrap_or_else(|error| vec![untested(&cluster, &error.to_string(), error.is_retryable())])
     }
 
     /// Blocks.
@@ -129,7 +126,7 @@ fn judge(cluster: &ClusterConfig, findings: &Findings) -> Condition {
     if finding.outcome == Outcome::No && matches!(probe, Probe::IdsAccepted | Probe::IdsReturned) {
         return hidden(cluster);
     }
-    untested(cluster, &finding.detail).with_remedy(format!(
+    untested(cluster, &finding.detail, finding.outcome == Outcome::Unknown).with_remedy(format!(
         "grant the fleet Create, Write, Read and Delete on topics that begin with {SCRATCH_TOPIC}, or set \
          enable.idempotence=true in a producer there"
     ))
@@ -144,7 +141,11 @@ fn hidden(cluster: &ClusterConfig) -> Condition {
     Condition::failed(Code::ProducerIdsHidden, detail, "switch without --rolling")
 }
 
-fn untested(cluster: &ClusterConfig, cause: &str) -> Condition {
+fn untested(cluster: &ClusterConfig, cause: &str, is_retryable: bool) -> Condition {
     let detail = format!("it is not known whether cluster {} returns producer ids: {cause}", cluster.name);
+    if is_retryable {
+        // An unknown `ProducerIdsHidden` would only warn.
+        return Condition::unknown(Code::RollingRefused, detail);
+    }
     Condition::failed(Code::ProducerIdsHidden, detail, "")
 }
