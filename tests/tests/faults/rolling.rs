@@ -1,5 +1,6 @@
 //! `route switch --rolling`: applications write to both clusters, and each cluster gets each record once.
 
+mod cancel;
 mod origins;
 mod refusals;
 mod transactions;

@@ -80,11 +80,12 @@ fn has_switch_in_progress(route: &Route, topics: &[TopicName]) -> bool {
 /// if none of them is rolling.
 fn reverse_topics(rows: &[Topic], named: &[TopicName]) -> Result<Option<BTreeSet<TopicName>>, Failure> {
     let is_copy_of = |row: &Topic, name: &TopicName| row.target_topic == name.as_str();
-    let is_meant = |row: &Topic| row.rolling && (named.is_empty() || named.iter().any(|name| is_copy_of(row, name)));
-    if !rows.iter().any(is_meant) {
+    let returns = |row: &Topic| row.rolling || row.returns_at_cancel;
+    let is_meant = |row: &Topic| returns(row) && (named.is_empty() || named.iter().any(|name| is_copy_of(row, name)));
+    if !rows.iter().any(|row| row.rolling && is_meant(row)) {
         return Ok(None);
     }
-    if let Some(name) = named.iter().find(|name| !rows.iter().any(|row| row.rolling && is_copy_of(row, name))) {
+    if let Some(name) = named.iter().find(|name| !rows.iter().any(|row| returns(row) && is_copy_of(row, name))) {
         return Err(Failure::conflict(format!("topic {name} is not in the rolling switch: leave it out of --topic")));
     }
     if rows.iter().all(|row| row.switched || is_meant(row)) {
@@ -99,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_rolling_topics_return_and_the_whole_reverse_route_if_it_has_no_others() {
+    fn only_the_topics_of_the_rolling_switch_return_and_the_whole_reverse_route_if_it_has_no_others() {
         let row = |name: &str, rolling| Topic {
             topic: format!("w.{name}"),
             target_topic: name.into(),
@@ -119,5 +120,9 @@ mod tests {
             assert_eq!(reverse_topics(&rows[..count], &names(named)), Ok(expected), "{named}");
         }
         assert!(reverse_topics(&rows, &names("a moved")).is_err());
+        let table = Topic { returns_at_cancel: true, ..row("table", false) };
+        let rows = [row("a", true), table, row("moved", false)];
+        assert_eq!(reverse_topics(&rows[..2], &[]), Ok(Some(BTreeSet::new())));
+        assert_eq!(reverse_topics(&rows, &[]), Ok(Some(BTreeSet::from_iter(names("w.a w.table")))));
     }
 }

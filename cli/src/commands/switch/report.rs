@@ -40,7 +40,7 @@ pub fn print(format: Format, args: &SwitchArgs, reports: Vec<Report>) -> Result<
     let is_site = args.name.is_none();
     for report in &reports {
         let prefix = if is_site { format!("route {}: ", report.selected.route.name) } else { String::new() };
-        report.print_text(format, args.dry_run, &prefix)?;
+        report.print_text(format, args, &prefix)?;
     }
     if format == Format::Json {
         if is_site {
@@ -101,12 +101,12 @@ impl Report {
     }
 
     /// The checks are the result of a dry run, and otherwise a note.
-    fn print_text(&self, format: Format, is_dry_run: bool, prefix: &str) -> Result<(), Failure> {
+    fn print_text(&self, format: Format, args: &SwitchArgs, prefix: &str) -> Result<(), Failure> {
         let checks = self.checks();
         if !checks.is_empty() {
             let heading = if prefix.is_empty() { String::new() } else { format!("{}\n", prefix.trim_end()) };
             let table = format!("{heading}{}", print::table(&checks, 0));
-            if !is_dry_run {
+            if !args.dry_run {
                 table.lines().for_each(output::note);
             } else if format == Format::Table {
                 output::result(table)?;
@@ -115,7 +115,7 @@ impl Report {
         for note in self.reply.iter().flat_map(|reply| &reply.notes) {
             output::note(format!("note: {note}"));
         }
-        for line in [self.ending_text(), self.loss_text(), self.next_step()]
+        for line in [self.ending_text(), self.cancel_text(args), self.loss_text(), self.next_step()]
             .into_iter()
             .flatten()
             .filter(|_| format == Format::Table)
@@ -164,6 +164,12 @@ impl Report {
             Some(_) => "cannot copy back until it gets the permission above",
         };
         Some(format!("{what}: use cluster {cluster}{topics} now; route {} {effect}", plan.back))
+    }
+
+    fn cancel_text(&self, args: &SwitchArgs) -> Option<String> {
+        let topics = if args.topic.is_empty() { String::new() } else { format!(" for {}", listed(&args.topic)) };
+        let is_cancelled = args.cancel && matches!(self.ending, Ending::Switched);
+        is_cancelled.then(|| format!("the rolling switch of route {} is cancelled{topics}", self.selected.plan.back))
     }
 
     /// What follows the start or the planned end of a rolling switch.

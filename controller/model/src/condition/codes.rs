@@ -287,7 +287,8 @@ codes! {
         Rule::at_switch(Clusters).refuses("producer-ids").if_unknown(Effect::Warn),
     /// The check of producer ids could not delete its topic.
     ScratchTopicLeft = "scratch-topic-left" => Rule::at_switch(Clusters).warns("producer-ids"),
-    /// A rolling switch leaves topics out, so their producers must stay at the source until it ends.
+    /// A rolling switch leaves topics out, so their producers must stay at the source until it ends. Its cancel
+    /// leaves the topics that were switched before it.
     OneWayTopics = "one-way-topics" => Rule::at_switch(Topics).warns("one-way"),
     /// A failover moves changelog topics of Kafka Streams, which need not fit the copied offsets and input.
     StreamsState = "streams-state" => Rule::at_switch(Topics).warns("streams"),
@@ -303,6 +304,9 @@ codes! {
 
     /// One direction of a rolling switch is paused, or more than 10 s behind.
     RollingLag = "rolling-lag" => Rule::new(Routes, Warning),
+    /// A cancel would leave records at the target of the rolling switch, in matching topics that no route copies back.
+    TopicsLeftBehind = "topics-left-behind" =>
+        Rule::at_switch(Topics).stops("own-topics", Risk::UnreadRecords).needs(BothClusters),
     /// One cluster has deleted a rolling topic, or has created it again.
     RollingTopicLost = "rolling-topic-lost" => Rule::new(Topics, Critical),
     /// A rolling topic has become compacted, so the clusters can keep different values of a key.

@@ -97,6 +97,7 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
             FedSource,
             SourceReaders,
             OwnTopics,
+            TopicsLeftBehind,
             SettingsRelaxed,
             ReverseDenied,
             ReverseSchemas,

@@ -6,12 +6,16 @@
 //!   Topology ──> Neighbours ──────┘
 //!   reverse ── the settings of the reverse route
 //!   rolling ── which routes and topics can be copied in both directions
+//!   target_topics ── what only the target has ──> cancel: what it takes back, and would leave behind
 //! ```
 //!
 //! `operations/switch/` in `controller/server` executes the steps, and `table/commands/switch_progress.rs` has the state.
 //! The input is what the admin API lists. So `--dry-run` and the console come to the same result, and the CLI can execute
 //! the steps itself while a fleet lacks data format 12.
 
+pub mod cancel;
+#[cfg(test)]
+mod cancel_test;
 mod check;
 mod groups;
 mod machine;
@@ -29,6 +33,7 @@ pub mod reverse;
 pub mod rolling;
 #[cfg(test)]
 mod rolling_test;
+pub mod target_topics;
 
 pub use check::{Check, Verdict, obstacle_by, refusal, refusal_by};
 pub use machine::{Machine, QUIET, Refresh, Stage, Step};

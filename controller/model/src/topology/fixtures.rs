@@ -78,6 +78,7 @@ impl Table {
             rolling: true,
             staying_groups: BTreeSet::new(),
             returning_groups: BTreeSet::new(),
+            own_topics: [].into(),
         }));
         table.apply(Command::ResumeRoute { route: name("ab") });
         table
@@ -111,6 +112,7 @@ impl Table {
             rolling: false,
             staying_groups: BTreeSet::new(),
             returning_groups: BTreeSet::new(),
+            own_topics: [].into(),
         }));
         for topic in topics {
             self.copy(reverse, topic.as_str(), topic.as_str());

@@ -95,8 +95,13 @@ impl<'a> Topology<'a> {
         })
     }
 
-    /// Whether `reader` is the partner's, and takes none of the copies of `flow`.
+    /// Whether `reader` is the partner's, and no copy goes in a circle between it and `flow`.
     pub(super) fn leaves_out_copies(&self, reader: &Flow, flow: &Flow) -> bool {
+        if !self.state.routes().contains_key(&flow.route) {
+            // The start of a rolling switch adds the route, and makes it leave out the topics that keep running.
+            let mut switches = self.state.routes().get(&reader.route).into_iter().flat_map(|route| &route.switches);
+            return switches.any(|switch| switch.partial_pause().is_some() && switch.plan.back == flow.route);
+        }
         self.partner(&flow.route) == Some(&reader.route)
             && reader.is_opposite_of(flow)
             && (self.is_rolling(reader) || self.flow(&reader.route, &reader.source.topic).is_none())

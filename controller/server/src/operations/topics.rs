@@ -16,10 +16,13 @@ use crate::views::groups;
 
 /// Adds a topic by name. One that the source does not have yet is awaited.
 pub async fn add(server: &Server, request: v1::AddTopicRequest) -> Result<v1::ChangeReply, RequestError> {
-    let context = parse::context(request.context)?;
+    let context = parse::context(request.context.clone())?;
     let route: RouteName = parse::name(&request.route)?;
     super::routes::recover::check_not_recovery(&server.leading().await?.handle.state(), &route)?;
     let topic = copyable(&request.topic)?;
+    if let Some(command) = super::switch::join::command(server, &route, &topic, &request).await? {
+        return server.change(context, command, Vec::new()).await;
+    }
     rolling_limits::check_added_topic(&server.leading().await?.handle.state(), &route, &topic)?;
     let target = match request.target.as_str() {
         "" => default_target(server, &route, &topic).await?,

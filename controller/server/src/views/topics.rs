@@ -99,6 +99,7 @@ fn describe(
         by_name: topic.by_name,
         switched: topic.switched,
         rolling: state.rolling_role(route, name).is_some(),
+        returns_at_cancel: state.returns_at_cancel(route, name, topic),
         source_recreated: topic.follows_deleted_topic || topic.is_source_recreated(),
         route_switched: state.routes().get(route).is_some_and(|route| route.switched),
         start: topic.start.map(Into::into),

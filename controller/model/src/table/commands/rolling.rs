@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use common::config::RouteSettings;
-use common::ids::{Epoch, RouteName, TopicId, TopicName};
+use common::ids::{Epoch, Revision, RouteName, TopicId, TopicName};
 use common::offsets::StartPosition;
 use common::origin_tag::OriginTag;
 use common::plural::counted;
@@ -55,13 +55,20 @@ impl State {
             self.leave_out(back, topic);
         }
 
+        let started = if self.supports(Feature::RollingBaselines) { stamp.revision } else { Revision(0) };
         let rolling = self.routes.rolling_mut(route).get_or_insert_with(|| Rolling {
             back: back.clone(),
             topics: BTreeSet::new(),
             is_whole: false,
             started_ms: stamp.time_ms,
             started_by: stamp.actor.clone(),
+            started,
+            own_topics: command.own_topics.clone(),
         });
+        for topic in command.own_topics.keys() {
+            // All records of a topic that only a later start finds are from this rolling switch.
+            rolling.own_topics.entry(topic.clone()).or_default();
+        }
         rolling.topics.extend(topics.iter().cloned());
         rolling.is_whole |= is_whole;
         let count = counted(rolling.topics.len(), "topic");
@@ -170,8 +177,10 @@ impl State {
         let is_whole = self.rolling_of(route).is_some_and(|(_, rolling)| rolling.is_whole);
         let is_wanted =
             self.rolling_partner(route).is_some_and(|other| !self.routes[other].removed_topics.contains(&copy));
+        // The leader lets such a topic join only if it is empty, or an operator adds it.
+        let is_own = self.is_own_topic(route, &copy);
         // A topic that was copied before can have copies without a tag.
-        let may_join = is_whole && is_wanted && has_ids(topic) && stored_epoch == Epoch::default();
+        let may_join = is_whole && (is_wanted || is_own) && has_ids(topic) && stored_epoch == Epoch::default();
         self.topics.set_may_join_rolling(route, name, may_join);
 
         let Some(back) = self.running_reverse_route(route).cloned() else { return };

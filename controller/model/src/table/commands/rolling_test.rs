@@ -14,7 +14,7 @@ use crate::table::command::Finding;
 use crate::table::fixtures::{
     cluster, done, envelope, fleet, ready, refused, route, session, step, topic, try_do, waiting,
 };
-use crate::table::stored::{TARGETS, decode_commands, encode_commands, format_of};
+use crate::table::stored::{NEWEST, TARGETS, decode_commands, encode_commands, format_of};
 use crate::table::{
     Command, Effect, NotedCheckpoint, PartitionRow, Rejection, RollingRole, State, Step, SwitchChange, SwitchCommand,
     SwitchPlan, Topic,
@@ -126,6 +126,7 @@ impl<'a> TestSwitch<'a> {
             rolling: self.is_rolling,
             staying_groups: self.staying.iter().copied().map(String::from).collect(),
             returning_groups: self.returning.iter().copied().map(String::from).collect(),
+            own_topics: [].into(),
         })
     }
 
@@ -481,4 +482,57 @@ fn a_route_remembers_which_part_of_its_target_the_opposite_route_has_read() {
     assert_eq!(row(&state, REVERSE).first_copies_since_switch.len(), 1);
     TestSwitch::whole(FORWARD, &[0, 1]).rolling().run(&mut state);
     assert!(row(&state, REVERSE).first_copies_since_switch.is_empty());
+}
+
+/// A start that has paused topics 0 and 1.
+fn partly_paused() -> State {
+    let mut state = standby();
+    done(&mut state, Command::EnableFormat { format: NEWEST });
+    done(&mut state, TestSwitch::whole(FORWARD, &[]).rolling().start());
+    let id = state.routes()[&route(FORWARD)].switches[0].id;
+    let change = SwitchChange::PauseTopics { topics: [0, 1].map(topic).into() };
+    let command = Command::ChangeSwitch { route: route(FORWARD), id, change };
+    let envelopes = [envelope(command.clone())];
+    assert_eq!(decode_commands(&encode_commands(&envelopes)).unwrap(), envelopes);
+    done(&mut state, command);
+    state
+}
+
+#[test]
+fn one_way_topics_run_during_the_start_and_only_the_resumption_of_another_one_cancels_it() {
+    let mut state = partly_paused();
+    for (number, copied) in [(2, &[2][..]), (0, &[0, 1, 2])] {
+        let resume = Command::ResumeTopic {
+            route: route(FORWARD),
+            topic: topic(number),
+            partition: None,
+            accept_foreign_offsets: false,
+        };
+        try_do(&mut state, resume).unwrap();
+        assert_copies(&state, copied, &[]);
+    }
+    assert_eq!(state.routes()[&route(FORWARD)].switches, []);
+}
+
+#[test]
+fn a_failover_that_takes_over_from_a_start_pauses_the_one_way_topics_too() {
+    let mut state = partly_paused();
+    TestSwitch { now: true, ..TestSwitch::whole(FORWARD, &[0, 1, 2]) }.run(&mut state);
+    inspect(&mut state, REVERSE, &[0, 1, 2]);
+    assert_copies(&state, &[], &[0, 1, 2]);
+}
+
+#[test]
+fn a_cancel_takes_back_the_one_way_topics_since_the_start() {
+    let mut state = standby();
+    done(&mut state, Command::EnableFormat { format: NEWEST });
+    TestSwitch::of(FORWARD, &[1]).run(&mut state);
+    TestSwitch::whole(FORWARD, &[0]).rolling().run(&mut state);
+    TestSwitch::of(FORWARD, &[2]).run(&mut state);
+    inspect(&mut state, REVERSE, &[3]);
+    let returns = |number| {
+        let row = &state.topics()[&(route(REVERSE), topic(number))];
+        state.returns_at_cancel(&route(REVERSE), &topic(number), row)
+    };
+    assert_eq!([1, 2, 3].map(returns), [false, true, true]);
 }

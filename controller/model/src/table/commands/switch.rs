@@ -14,6 +14,7 @@ use common::ids::{RouteName, TopicName};
 use crate::table::rows::State;
 use crate::table::types::command::SwitchCommand;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 
 impl State {
@@ -23,6 +24,9 @@ impl State {
         let is_missed = |name: &TopicName| self.rolling_role(route, name).is_some() && !topics.contains(name);
         if *is_whole && self.topics_of(route).any(|(name, _)| is_missed(name)) {
             return Err(Rejection::RouteChanged(route.clone()));
+        }
+        if *is_whole && self.routes[route].switches.iter().any(|switch| switch.partial_pause().is_some()) {
+            return Err(Rejection::SwitchInProgress(route.clone()));
         }
         let homes = self.homes_after(command)?;
         self.begin_handover(stamp, route, back, (!is_whole).then_some(topics));
@@ -157,8 +161,10 @@ impl State {
         let ids = ours.facts.map(|facts| facts.ids());
         self.routes.include(back, &copy);
         let Some(theirs) = self.topics.get(&(back.clone(), copy.clone())) else {
-            if is_named {
+            if is_named || !command.is_whole && self.supports(Feature::ImmediateReverseTopics) {
                 self.ensure_topic(back, &copy, name.clone());
+            }
+            if is_named {
                 self.topics.add_by_name(back, &copy, None);
             }
             return;

@@ -59,15 +59,25 @@ impl State {
             // A failover takes over from the switches of single topics. What they have paused stays paused.
             switches.retain(|switch| switch.plan.is_whole());
         }
+        let mut partial_pause = None;
         match switches.iter_mut().find(|switch| switch.plan.overlaps(&plan.topics)) {
             Some(known) if known.plan == plan => return Ok(Effect::Exists),
-            Some(known) if plan.can_replace(&known.plan) => known.plan = plan,
+            Some(known) if plan.can_replace(&known.plan) => {
+                // A failover must pause the one-way topics too, so it begins again.
+                if plan.now && known.partial_pause().is_some() {
+                    partial_pause = known.pause.take();
+                }
+                known.plan = plan;
+            }
             Some(_) => return Err(Rejection::SwitchInProgress(name.clone())),
             None => {
                 let started_by = stamp.actor.clone();
                 switches.push(Switch { id: stamp.revision, plan, started_ms: stamp.time_ms, started_by, pause: None });
                 self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
             }
+        }
+        if let Some(pause) = partial_pause {
+            self.undo_pause(stamp, name, &pause);
         }
         if let Some(partner) = opposed {
             self.cancel_switches(stamp, &partner, |_| true);
@@ -89,8 +99,11 @@ impl State {
         let switch = &mut self.routes.switches_mut(name)[index];
         let pause = match (change, switch.pause.take()) {
             (SwitchChange::Pause, None) => {
-                let plan = switch.plan.clone();
-                Some(self.pause_for_switch(stamp, name, &plan))
+                let topics = switch.plan.topics.clone();
+                Some(self.pause_for_switch(stamp, name, &topics))
+            }
+            (SwitchChange::PauseTopics { topics }, None) if switch.plan.rolling && switch.plan.is_whole() => {
+                Some(self.pause_for_switch(stamp, name, &topics))
             }
             (SwitchChange::NoteCutovers(cutovers), Some(mut pause)) => {
                 self.note_cutovers(&mut pause, cutovers);
@@ -138,7 +151,10 @@ impl State {
         }
         let runs = |topic: &TopicName| self.topic(name, topic).is_ok_and(|topic| !topic.paused);
         let paused = route.switches.iter().filter(|switch| switch.pause.is_some());
-        let resumed = paused.filter(|switch| switch.plan.is_whole() || switch.plan.topics.iter().any(runs));
+        let resumed = paused.filter(|switch| {
+            let topics = switch.partial_pause().unwrap_or(&switch.plan.topics);
+            topics.is_empty() || topics.iter().any(runs)
+        });
         let ids: Vec<Revision> = resumed.map(|switch| switch.id).collect();
         self.cancel_switches(stamp, name, |switch| ids.contains(&switch.id));
     }
@@ -203,14 +219,15 @@ impl State {
         }
     }
 
-    fn pause_for_switch(&mut self, stamp: &Stamp, name: &RouteName, plan: &SwitchPlan) -> SwitchPause {
+    /// `topics` is empty for the whole route.
+    fn pause_for_switch(&mut self, stamp: &Stamp, name: &RouteName, topics: &BTreeSet<TopicName>) -> SwitchPause {
         let reason = format!("switch to cluster {}", self.routes[name].settings.target);
         let mut pause = SwitchPause::default();
-        if plan.is_whole() {
+        if topics.is_empty() {
             let outcome = self.set_route_paused(stamp, name, true, &reason);
             pause.route = outcome == Ok(Effect::Done);
         }
-        for topic in &plan.topics {
+        for topic in topics {
             let outcome = self.set_topic_paused(stamp, (name, topic), None, Some(&reason));
             if outcome == Ok(Effect::Done) {
                 pause.topics.insert(topic.clone());

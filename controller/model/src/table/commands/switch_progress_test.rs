@@ -92,6 +92,7 @@ fn the_first_cutover_is_final_and_tells_the_loss() {
             rolling: false,
             staying_groups: [].into(),
             returning_groups: [].into(),
+            own_topics: [].into(),
         }),
     );
     assert_eq!(switches(&state), []);

@@ -26,6 +26,7 @@ fn switch(from: u8) -> Command {
         rolling: false,
         staying_groups: [].into(),
         returning_groups: [].into(),
+        own_topics: [].into(),
     })
 }
 

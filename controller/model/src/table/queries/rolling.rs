@@ -1,7 +1,8 @@
 //! Which routes and topics are in a rolling switch.
 
-use common::ids::{RouteName, TopicName};
+use common::ids::{Revision, RouteName, TopicName};
 
+use super::direction::Direction;
 use crate::table::rows::{Rolling, State, Topic};
 
 /// What a route is for a topic that is copied in both directions.
@@ -54,6 +55,30 @@ impl State {
         self.rolling_role(route, name) == Some(RollingRole::Forward)
             && first.starts.is_empty()
             && first.source_topic_id == facts.target_topic_id
+    }
+
+    /// Whether the start of this route's rolling switch has left out a topic of the target.
+    pub fn is_own_topic(&self, forward: &RouteName, target_topic: &TopicName) -> bool {
+        let rolling = self.routes.get(forward).and_then(|route| route.rolling.as_ref());
+        rolling.is_some_and(|rolling| rolling.own_topics.contains_key(target_topic))
+    }
+
+    /// Whether the reverse route of a rolling switch has got a one-way topic since the start, by a switch or as a new one.
+    pub fn returns_at_cancel(&self, reverse: &RouteName, name: &TopicName, topic: &Topic) -> bool {
+        let Some((forward, rolling)) = self.rolling_of(reverse) else { return false };
+        if forward == reverse || topic.switched || topic.leaving || self.rolling_role(reverse, name).is_some() {
+            return false;
+        }
+        let forward = &self.routes[forward];
+        let mut handovers = forward.handovers.iter().rev();
+        match handovers.find(|handover| handover.topics.get(&topic.target).is_some_and(|handed| !handed.is_returned)) {
+            Some(handover) => rolling.started != Revision(0) && handover.id > rolling.started,
+            // If only some topics were switched and now roll back, the others have never left their first cluster.
+            None => {
+                self.direction(&self.routes[reverse]) == Direction::Reverse
+                    || rolling.is_whole && !forward.settings.filter.include.is_empty()
+            }
+        }
     }
 
     /// Whether the table accepts `JoinRolling` now. It does not know whether the topic is compacted.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::ids::{Partition, RouteName, TopicId, TopicName};
+use common::ids::{Partition, Revision, RouteName, TopicId, TopicName};
 
 /// A route makes no untagged id after its first rolling switch, so only routes that are added again bring further ones.
 const UNTAGGED_PER_PARTITION_MAX: usize = 8;
@@ -19,6 +19,11 @@ pub struct Rolling {
     /// Milliseconds since the Unix epoch.
     pub started_ms: i64,
     pub started_by: String,
+    /// The revision of the start. 0 before data format 16.
+    pub started: Revision,
+    /// The matching topics of the target that the start has left out, each with the sum of its end offsets then.
+    /// Needs data format 16.
+    pub own_topics: BTreeMap<TopicName, i64>,
 }
 
 /// The copies in a source topic whose producer ids have no origin tag, because they are from before a rolling switch.

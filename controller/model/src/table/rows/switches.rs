@@ -34,6 +34,12 @@ impl Switch {
         if self.pause.is_some() { SwitchState::Paused } else { SwitchState::Draining }
     }
 
+    /// The paused topics, if the switch is for the whole route and leaves its other topics running.
+    pub fn partial_pause(&self) -> Option<&BTreeSet<TopicName>> {
+        let topics = &self.pause.as_ref()?.topics;
+        (self.plan.is_whole() && !topics.is_empty()).then_some(topics)
+    }
+
     pub fn start_offset(&self, partition: &RoutePartition) -> Option<NextOffset> {
         self.pause.as_ref()?.start_offsets.get(partition).copied()
     }

@@ -26,7 +26,7 @@ use super::rows::requests::Fingerprint;
 use super::types::command::{Command, Envelope};
 use super::types::event::EventKind;
 use super::types::feature::Feature;
-use super::types::switch::{Risk, SwitchPlan};
+use super::types::switch::{Risk, SwitchChange, SwitchPlan};
 
 pub use super::types::format::{
     EVERYDAY, FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, RECORD_RULES, SWITCHES, TARGETS, TOKENS, TOPOLOGIES,
@@ -79,6 +79,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::ForgetTopic { .. } => GROUPS,
         Command::JoinRolling { .. } => Feature::RollingSwitch.format(),
         Command::MoveGroups { .. } => Feature::GroupHomes.format(),
+        Command::Switch(switch) if !switch.own_topics.is_empty() => Feature::RollingBaselines.format(),
         Command::Switch(switch) if switch.rolling => Feature::RollingSwitch.format(),
         Command::Switch(switch) if !switch.left_out.is_empty() => Feature::LeftOutTopics.format(),
         Command::Switch(switch) if !switch.staying_groups.is_empty() || !switch.returning_groups.is_empty() => {
@@ -89,6 +90,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::EnableFormat { format } => FAILOVER.max(*format),
         Command::NoteCheckpoints(_) | Command::NoteSources(_) => Feature::Checkpoints.format(),
         Command::StartSwitch { plan, .. } => format_of_plan(plan),
+        Command::ChangeSwitch { change: SwitchChange::PauseTopics { .. }, .. } => Feature::PartialPauses.format(),
         Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => Feature::SwitchesInProgress.format(),
         Command::NoteTombstones { checks, .. } if checks.iter().any(|check| check.first_copy_ms.is_some()) => {
             Feature::FirstCopyTimes.format()

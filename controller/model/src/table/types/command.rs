@@ -343,6 +343,8 @@ pub struct SwitchCommand {
     /// The groups of `topics` that are in `groups_at_target` of `back`. They follow the switch unless they stay.
     /// Without them, the table could not tell them from the groups of the other topics of `back`.
     pub returning_groups: BTreeSet<String>,
+    /// See `Rolling::own_topics`.
+    pub own_topics: BTreeMap<TopicName, i64>,
 }
 
 impl Command {

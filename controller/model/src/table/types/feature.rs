@@ -2,7 +2,7 @@
 //!
 //! Code tests for a feature with `State::supports`, and never compares the enabled format with a number.
 
-use super::format::{FAILOVER, TARGETS, TOPOLOGIES};
+use super::format::{EVERYDAY, FAILOVER, TARGETS, TOPOLOGIES};
 
 macro_rules! features {
     ($($(#[$meaning:meta])+ $feature:ident = $format:ident,)+) => {
@@ -79,6 +79,13 @@ features! {
     AmbiguousIds = TARGETS,
     /// The table keeps the subjects that a removed topic may have left in IMPORT mode.
     LeftImports = TARGETS,
+
+    /// A rolling switch remembers what its target had at the start, so that a cancel knows what has happened since.
+    RollingBaselines = EVERYDAY,
+    /// The start of a rolling switch can leave the one-way topics running.
+    PartialPauses = EVERYDAY,
+    /// The reverse route has a topic as soon as that is switched by name, without an inspection.
+    ImmediateReverseTopics = EVERYDAY,
 }
 
 #[cfg(test)]
@@ -114,6 +121,9 @@ mod tests {
             (SchemaIds, 15),
             (AmbiguousIds, 15),
             (LeftImports, 15),
+            (RollingBaselines, 16),
+            (PartialPauses, 16),
+            (ImmediateReverseTopics, 16),
         ];
         assert_eq!(Vec::from_iter(Feature::ALL.iter().map(|&feature| (feature, feature.format()))), released);
     }

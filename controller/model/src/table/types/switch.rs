@@ -46,6 +46,10 @@ common::named_enums! {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SwitchChange {
     Pause,
+    /// Replaces `Pause` at the start of a rolling switch of a whole route, whose other topics stay one-way.
+    PauseTopics {
+        topics: BTreeSet<TopicName>,
+    },
     /// Resumes copying, because records arrived before the pause took effect.
     Drain,
     /// The first cutover of a partition is final.

@@ -12,7 +12,7 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::schemas;
 use model::switch::{Observation, OwnTopics, reverse};
-use model::table::{Command, Feature, State, SwitchCommand, SwitchPlan};
+use model::table::{Command, Feature, State, Switch, SwitchCommand, SwitchPlan};
 use proto::{Malformed, v1};
 
 use crate::base::{Server, parse};
@@ -163,6 +163,7 @@ pub async fn prepare(
         rolling: false,
         staying_groups: BTreeSet::new(),
         returning_groups: BTreeSet::new(),
+        own_topics: [].into(),
     };
     topics.retain(|topic, _| state.rolling_role(route, topic).is_none());
     Ok(Handover { command, notes, source: lookup::cluster(&state, &settings.source)?, settings, topics })
@@ -323,6 +324,7 @@ fn paused_topics(
     named: &BTreeSet<TopicName>,
 ) -> Result<BTreeMap<TopicName, TopicName>, RequestError> {
     let row = lookup::route(state, route)?;
+    let named = row.switch_of(named).and_then(Switch::partial_pause).unwrap_or(named);
     if row.switched || named.is_empty() && !row.paused {
         return Err(RequestError::Conflict(format!("route {route} is not paused, or was switched before")));
     }

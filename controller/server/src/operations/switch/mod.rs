@@ -14,6 +14,7 @@ pub(crate) mod checks;
 mod cutover;
 mod detached;
 mod handover;
+pub(crate) mod join;
 mod moved_groups;
 mod rolling;
 mod step;

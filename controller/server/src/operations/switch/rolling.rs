@@ -27,7 +27,7 @@ use super::cutover::{self, Scope};
 use super::handover;
 use super::step::{Execution, StepRequest};
 use crate::base::Server;
-use crate::operations::switch::checks::{own_topics, rolling_start};
+use crate::operations::switch::checks::{own_topics, rolling_start, target_topics};
 use crate::views::{assignments, topics};
 
 /// The result of a step.
@@ -78,6 +78,9 @@ impl Execution<'_> {
         let route = &self.request.route;
         let plan = &self.switch.plan;
         let Selection { topics, conditions } = rolling_start::select(self.server, route, plan).await?;
+        if let Some(new) = self.switch.partial_pause().and_then(|paused| topics.difference(paused).next()) {
+            return Ok(Progress::Failed(Obstacle::WaitingFor(format!("topic {new} has appeared during the pause"))));
+        }
         if let Some(obstacle) =
             obstacle_by(&conditions, plan).or_else(|| unclean_release(&handle.state(), route, &topics))
         {
@@ -108,22 +111,33 @@ impl Execution<'_> {
     ) -> Result<Progress, RequestError> {
         let route = &self.request.route;
         let plan = &self.switch.plan;
+        // Before the table forgets deleted topics, whose copies must not join.
+        let mut at_start = match target_topics::at_start(self.server, route, plan).await? {
+            Ok(found) => found,
+            Err(error) => return Ok(Progress::Failed(Obstacle::WaitingFor(error.to_string()))),
+        };
         if plan.is_whole() {
             self.forget_deleted_topics().await?;
         }
-        let own_topics = match own_topics::find(self.server, route, Some(&plan.back), plan.is_whole()).await? {
+        let mut own_topics = match own_topics::find(self.server, route, Some(&plan.back), plan.is_whole()).await? {
             Ok(topics) => topics,
             Err(error) => return Ok(Progress::Failed(Obstacle::WaitingFor(error.to_string()))),
         };
+        own_topics.retain(|topic| !at_start.joining.contains_key(topic));
         let mut handover =
             handover::prepare(self.server, route, &plan.topics, reverse::request(listing, plan), own_topics).await?;
         handover.start_rolling(topics);
+        handover.command.own_topics = std::mem::take(&mut at_start.own_topics);
         handover.notes.extend(cutover::note_on_ends(&self.leading.handle.state(), &self.switch));
         if let Some(why) = cutover::commit(self.server, &self.switch, &handover).await? {
             return Ok(Progress::Paused(Some(why)));
         }
         let reply =
             self.server.change(self.request.context.clone(), Command::Switch(handover.command), handover.notes).await?;
+        // The switch has started in any case, and a cancel stops for a topic that is missing.
+        if let Err(error) = self.server.change_all(&self.request.context, at_start.additions(&plan.back)).await {
+            tracing::warn!(%route, %error, "not all empty topics of the target have joined the rolling switch");
+        }
         Ok(Progress::Started { notes: reply.notes })
     }
 }

@@ -11,9 +11,11 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::schemas;
 use leader::{LeaderHandle, RequestContext};
+use model::condition::Code;
 use model::switch::request::RouteRows;
-use model::switch::{Listing, Observation, Refresh, Stage, Step, reverse};
-use model::table::{Command, Cutover, Feature, Rejection, Risk, State, Switch, SwitchChange};
+use model::switch::rolling::Selection;
+use model::switch::{Listing, Observation, Refresh, Stage, Step, obstacle_by, reverse};
+use model::table::{Command, Cutover, Feature, Rejection, Risk, State, Switch, SwitchChange, SwitchPlan};
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::{Instant, timeout};
@@ -22,7 +24,7 @@ use super::cutover::{self, Scope};
 use super::{handover, rolling};
 use crate::base::switches::{OpenSearches, SwitchWork};
 use crate::base::{Leadership, Server};
-use crate::operations::switch::checks::{self, own_topics, source_writes};
+use crate::operations::switch::checks::{self, own_topics, rolling_start, source_writes};
 use crate::views::{assignments, groups, routes, topics};
 
 /// How long a step waits for a result that it has requested. A later step gets a slower one.
@@ -91,13 +93,13 @@ impl Execution<'_> {
             Some(_) => Stage::CutOver,
         };
         let mut listing = read_listing(self.server, route).await?;
-        let mut observed = Observation::of(&listing, &self.switch.plan);
+        let mut observed = self.observe(&listing);
         if let Some(result) = self.work.machine.refresh(stage, &self.switch.plan, &observed, Instant::now().into_std())
         {
             // The listing shows whether the result has arrived.
             let _ = timeout(REFRESH_TIMEOUT, refresh(&self.leading.handle, route, result)).await;
             listing = read_listing(self.server, route).await?;
-            observed = Observation::of(&listing, &self.switch.plan);
+            observed = self.observe(&listing);
         }
         if stage != Stage::Draining && observed.needs_source_writes() {
             observed.on_source_writes(source_writes::find(self.server, route, &self.switch.plan.topics).await?);
@@ -113,10 +115,10 @@ impl Execution<'_> {
             }
             Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),
             Step::Pause => {
-                self.work.searches = OpenSearches::default();
-                self.work.schemas = None;
-                self.change(SwitchChange::Pause).await?;
-                state = SwitchState::Paused;
+                obstacle = self.pause().await?;
+                if obstacle.is_none() {
+                    state = SwitchState::Paused;
+                }
             }
             Step::Drain => {
                 self.change(SwitchChange::Drain).await?;
@@ -126,6 +128,34 @@ impl Execution<'_> {
             Step::Complete => return self.complete(&listing, observed).await,
         }
         Ok(self.work.machine.report(state, obstacle, &self.switch.plan, observed))
+    }
+
+    /// Leaves out the topics that keep running during the pause.
+    fn observe(&self, listing: &Listing) -> Observation {
+        let plan = &self.switch.plan;
+        let topics = self.switch.partial_pause().unwrap_or(&plan.topics).clone();
+        Observation::of(listing, &SwitchPlan { topics, ..plan.clone() })
+    }
+
+    /// Returns why it has not paused.
+    async fn pause(&mut self) -> Result<Option<Obstacle>, RequestError> {
+        let plan = &self.switch.plan;
+        let mut change = SwitchChange::Pause;
+        if plan.rolling && plan.is_whole() && self.leading.handle.state().supports(Feature::PartialPauses) {
+            let Selection { topics, conditions } =
+                rolling_start::select(self.server, &self.request.route, plan).await?;
+            if let Some(obstacle) = obstacle_by(&conditions, plan) {
+                return Ok(Some(obstacle));
+            }
+            // During a pause, Kafka Streams could purge records that are not copied yet.
+            if conditions.iter().any(|condition| condition.code == Code::OneWayTopics) {
+                change = SwitchChange::PauseTopics { topics };
+            }
+        }
+        self.work.searches = OpenSearches::default();
+        self.work.schemas = None;
+        self.change(change).await?;
+        Ok(None)
     }
 
     /// Reads the target before the switch drains again. Producers may have started there, and no worker sees them during

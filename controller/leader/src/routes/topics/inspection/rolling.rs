@@ -36,10 +36,11 @@ pub(crate) fn joining(state: &State, route: &RouteName, mut candidates: Vec<Topi
             && topology.writers(&flow.source).iter().all(|writer| Some(&writer.route) == state.rolling_partner(route))
             && row.former_writers.is_empty();
         // The partner reads from the first offset, and older records may be the copies of another tool. The start has
-        // excluded the topics that its patterns matched then.
+        // noted the topics that its patterns matched then.
         let was_empty =
             state.partitions_of(route, topic).all(|(id, _)| row.first_copies.get(&id.partition) == Some(&0));
-        let is_new_at_target = was_empty || topology.is_matched_by_partner(&flow);
+        let is_new_at_target =
+            was_empty || topology.is_matched_by_partner(&flow) && !state.is_own_topic(route, &row.target);
         state.can_join_rolling(route, topic) && flow.state == FlowState::Copying && is_alone && is_new_at_target
     });
     candidates

@@ -33,6 +33,7 @@ messages! {
     Cutover as Cutover { partition, start_offset, checkpoint };
     SwitchCommand as Switch {
         route, back, settings, topics, named, is_whole, paused, left_out, rolling, staying_groups, returning_groups,
+        own_topics,
     };
 }
 
@@ -94,7 +95,7 @@ choices! {
     SwitchChange as SwitchChange { change: switch_change::Change }
     flags { Pause, Drain }
     values { NoteCutovers }
-    fields {}
+    fields { PauseTopics as PauseTopics { topics } }
 }
 
 choices! {

@@ -273,6 +273,7 @@ maps! {
     BTreeMap<TopicName, TopicName> as Writer { target, source },
     BTreeMap<TopicName, TopicName> as RecoveredTopic { target, source },
     BTreeMap<ConfigBaseline, BTreeSet<TopicName>> as ConfigGroup { baseline, topics },
+    BTreeMap<TopicName, i64> as OwnTopic { topic, end_offsets },
     BTreeMap<String, String> as Property { key, value },
     BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },
     BTreeMap<Partition, i64> as FirstCopy { partition, target_offset },

@@ -27,7 +27,7 @@ messages! {
         epoch_floor, leaving, keep_offsets, switched, source_seen, switches, handovers, recovers, synced,
         has_outlived_original, settled, rolling, groups_at_target,
     } + later;
-    Rolling as Rolling { back, topics, is_whole, started_ms, started_by };
+    Rolling as Rolling { back, topics, is_whole, started_ms, started_by, started, own_topics };
     Switch as SwitchInProgress { id, plan, started_ms, started_by, pause };
     SwitchPause as SwitchPause { route, topics, start_offsets };
     Topic as Topic {

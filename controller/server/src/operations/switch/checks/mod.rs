@@ -6,6 +6,7 @@ pub(crate) mod producer_ids;
 mod reverse_access;
 pub(crate) mod rolling_start;
 pub(crate) mod source_writes;
+pub(crate) mod target_topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,7 +122,9 @@ pub async fn check_plan(server: &Server, route: &RouteName, plan: &SwitchPlan) -
     Ok(if plan.rolling {
         rolling_start::select(server, route, plan).await?.conditions
     } else {
-        neighbours(server, route, &plan.topics).await?.conditions()
+        let mut conditions = neighbours(server, route, &plan.topics).await?.conditions();
+        conditions.extend(target_topics::at_cancel(server, route, plan).await?);
+        conditions
     })
 }
 
@@ -168,7 +171,7 @@ async fn check_topics(
         markers::check(checker, route, moving).map(Ok),
         settings::check(checker, route, moving),
         schemas::check(checker, route, plan).map(Ok),
-        own_topics::check(server, route, moving.is_empty())
+        own_topics::check(server, route, plan)
     )?;
     let mut conditions = Vec::from_iter(markers.into_iter().chain(settings).chain(schemas).chain(own));
     if conditions.iter().all(|condition| condition.code != Code::TargetWider) {

@@ -9,9 +9,11 @@ use leader::base::lookup;
 use leader::clusters::probes::TIMEOUT;
 use model::condition::{Code, Condition};
 use model::switch::OwnTopics;
-use model::table::State;
+use model::switch::target_topics::AtStart;
+use model::table::{State, SwitchPlan};
 use model::topology::Topology;
 
+use super::target_topics;
 use crate::base::Server;
 
 /// The topics of the target that the reverse route must leave out. The inner error is that of the target.
@@ -29,15 +31,25 @@ pub async fn find(
     Ok(found.map_err(|error| error.context(format_args!("listing the topics of cluster {name}"))))
 }
 
-/// Names them before the switch. `None` if there are none.
-pub async fn check(server: &Server, route: &RouteName, is_whole: bool) -> Result<Option<Condition>, RequestError> {
+/// Names them before the switch, and those that join a rolling switch instead.
+pub async fn check(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
     let handle = server.leading().await?.handle;
     let back = existing_reverse(&handle.state(), route);
-    Ok(match find(server, route, back.as_ref(), is_whole).await? {
-        Ok(topics) if topics.is_empty() && is_whole => OwnTopics::staying_behind(&handle.state(), route),
-        Ok(topics) => OwnTopics::condition(&topics),
-        Err(error) => Some(Condition::unknown(Code::OwnTopics, error)),
-    })
+    let at_start = async {
+        if plan.rolling { target_topics::at_start(server, route, plan).await } else { Ok(Ok(AtStart::default())) }
+    };
+    let (mut topics, at_start) = match tokio::try_join!(find(server, route, back.as_ref(), plan.is_whole()), at_start)?
+    {
+        (Ok(topics), Ok(at_start)) => (topics, at_start),
+        (Err(error), _) | (_, Err(error)) => return Ok(vec![Condition::unknown(Code::OwnTopics, error)]),
+    };
+    topics.retain(|topic| !at_start.joining.contains_key(topic));
+    let left_out = if topics.is_empty() && plan.is_whole() {
+        OwnTopics::staying_behind(&handle.state(), route)
+    } else {
+        OwnTopics::condition(&topics)
+    };
+    Ok(left_out.into_iter().chain(at_start.condition()).collect())
 }
 
 /// The request for checks does not name the reverse route.
