@@ -144,6 +144,7 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
         let switched = fleet.cli(&["route", "switch", route, "--topic", state, "--topic", drained, "--topic", behind]);
         switched.expect(0, &[]);
         assert!(!switched.to_string().contains("purges"), "{switched}");
+        assert_eq!(fleet.json(&["verify", "--route", route])["equal_keys"], 10);
     }
     assert_healthy("r");
 

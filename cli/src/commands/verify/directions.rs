@@ -2,13 +2,19 @@
 //! knows how far it has come, and so can tell new records from differences.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use common::ids::{RouteName, TopicName};
 use proto::v1::{Route, Topic};
+use tokio::time::{Instant, sleep};
 
 use super::plan::Plan;
 use crate::client::{self, Fleet};
 use crate::output::failure::{Exit, Failure};
+
+/// A reverse route gets its topics with its next inspection, a few seconds after the switch.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub struct Directions {
     pub own: Direction,
@@ -25,10 +31,29 @@ pub struct Direction {
 
 impl Directions {
     pub async fn of(fleet: &Fleet, name: &RouteName, only: Option<&TopicName>) -> Result<Self, Failure> {
-        let mut own = Plan::of(fleet, name, only).await?;
         let routes = client::routes(fleet).await?;
+        let partners = partners(&routes, name.as_str());
+        let deadline = Instant::now() + TAKEOVER_TIMEOUT;
+        loop {
+            let directions = Self::with_partners(fleet, name, only, &partners).await?;
+            let Plan { left_out, handed_over, .. } = &directions.own.plan;
+            let awaits_takeover = !partners.is_empty() && left_out.keys().any(|topic| handed_over.contains(topic));
+            if !awaits_takeover || Instant::now() >= deadline {
+                return Ok(directions);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn with_partners(
+        fleet: &Fleet,
+        name: &RouteName,
+        only: Option<&TopicName>,
+        partners: &[&Route],
+    ) -> Result<Self, Failure> {
+        let mut own = Plan::of(fleet, name, only).await?;
         let mut reverse = Vec::new();
-        for partner in partners(&routes, name.as_str()) {
+        for partner in partners {
             if own.is_switched {
                 own.reverse_groups.push(partner.group.clone());
             }
