@@ -52,8 +52,9 @@ impl Assigner {
             Self::Source
         } else {
             // After a rolling switch, unless applications at the target may still need the shared subjects.
-            let mut opposite =
-                state.routes().iter().filter(|(_, other)| other.settings.source == route.settings.target);
+            let mut opposite = state.routes().iter().filter(|(_, other)| {
+                other.settings.source == route.settings.target && other.settings.target == route.settings.source
+            });
             if !route.settings.tags_copies || opposite.any(|(name, other)| carries_schemas(state, name, other)) {
                 return Self::Any;
             }
