@@ -11,10 +11,19 @@ pub fn is_internal_topic(application_id: &str, topic: &str) -> bool {
     is_of_unnamed_join || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
+/// The group that owns an internal topic. Of the groups `a` and `a-b`, the second owns `a-b-sum-changelog`.
+pub fn owner(topic: &str, is_group: impl Fn(&str) -> bool) -> Option<&str> {
+    application_ids(topic).rfind(|id| is_group(id))
+}
+
 /// The ids that the application can have which purges this topic after reading it. None for other kinds of topics.
 pub fn purging_applications(topic: &str) -> impl Iterator<Item = &str> {
+    application_ids(topic).filter(|_| !topic.ends_with("-changelog"))
+}
+
+fn application_ids(topic: &str) -> impl DoubleEndedIterator<Item = &str> {
     let prefixes = topic.match_indices('-').map(|(end, _)| &topic[..end]);
-    prefixes.filter(|id| !id.is_empty() && is_internal_topic(id, topic) && !topic.ends_with("-changelog"))
+    prefixes.filter(|id| !id.is_empty() && is_internal_topic(id, topic))
 }
 
 /// Whether Kafka Streams purges a topic with such a name.
@@ -25,6 +34,12 @@ pub fn is_purged(topic: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_group_with_the_longest_id_owns_a_topic() {
+        assert_eq!(owner("a-b-sum-changelog", |_| true), Some("a-b"));
+        assert_eq!(owner("a-b-sum-changelog", |id| id == "a"), Some("a"));
+    }
 
     #[test]
     fn all_internal_topics_but_changelogs_are_purged() {

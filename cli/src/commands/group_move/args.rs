@@ -20,6 +20,9 @@ pub struct MoveArgs {
     /// Refuse a move that would repeat records
     #[arg(long)]
     pub exact: bool,
+    /// On a terminal: do not ask before an inexact move
+    #[arg(long)]
+    pub yes: bool,
     /// For a Kafka Streams application: also switch its internal topics
     #[arg(long)]
     pub with_topics: bool,

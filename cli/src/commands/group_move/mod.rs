@@ -70,7 +70,8 @@ pub fn run(fleet: FleetArgs, args: &MoveArgs) -> Result<(), Failure> {
 
 impl<'a> Mover<'a> {
     fn new(fleet: &'a Fleet, args: &'a MoveArgs) -> Self {
-        let has_decided = args.exact || args.accepts_repeats() || args.offsets_from.as_ref() == Some(&args.to);
+        let has_decided =
+            args.exact || args.yes || args.accepts_repeats() || args.offsets_from.as_ref() == Some(&args.to);
         Self {
             fleet,
             args,
@@ -91,7 +92,10 @@ impl<'a> Mover<'a> {
                 self.on_move(one).await?;
             }
             let has_failed = self.rows.values().any(MoveRow::has_failed);
-            if self.open.is_empty() || self.args.dry_run || self.time_left().is_zero() || has_failed {
+            // After a question, only the groups that it has named have a response.
+            let has_timed_out =
+                self.time_left().is_zero() && self.open.iter().all(|group| self.rows.contains_key(group));
+            if self.open.is_empty() || self.args.dry_run || has_timed_out || has_failed {
                 return Ok(self.rows.into_values().collect());
             }
             sleep(POLL_INTERVAL).await;
@@ -133,6 +137,7 @@ impl<'a> Mover<'a> {
             dry_run: args.dry_run,
             wait_ms: u64::try_from(self.time_left().as_millis()).unwrap_or(u64::MAX),
             exact,
+            with_topics: args.with_topics,
             assume_stopped: args.assume_stopped,
             remove_members: self.removal == Removal::Due,
         };

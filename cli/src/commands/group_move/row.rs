@@ -109,7 +109,7 @@ impl MoveRow {
         }
         print::message(&self.text(args), "")?;
         if !self.switched_topics.is_empty() {
-            let verb = if self.state() == MoveState::Ready { "are still to be" } else { "were" };
+            let verb = if args.dry_run || self.state() == MoveState::Ready { "are still to be" } else { "were" };
             print::message(&format!("its internal topics {verb} switched: {}", listed(&self.switched_topics)), "")?;
         }
         for note in &self.notes {
@@ -127,7 +127,6 @@ impl MoveRow {
             Some(records) => {
                 format!("its offsets are not exact: it can read up to {} again", counted(grouped(records), "record"))
             }
-            None if !detail.is_empty() => detail.to_owned(),
             None => format!("it keeps the offsets that it has at {to}"),
         };
         match self.state() {
@@ -135,7 +134,9 @@ impl MoveRow {
             MoveState::Repaired => {
                 format!("group {group} stays at cluster {to}, and the other cluster follows it again")
             }
-            MoveState::Unchanged if !self.left_out.is_empty() => format!("group {group} stays at cluster {to}"),
+            MoveState::Unchanged if !self.left_out.is_empty() || !detail.is_empty() => {
+                format!("group {group} stays at cluster {to}")
+            }
             MoveState::Unchanged => format!("group {group} is at home at cluster {to} already"),
             MoveState::Ready if args.dry_run => {
                 format!("group {group} is ready for cluster {to}; {offsets}; nothing was changed")

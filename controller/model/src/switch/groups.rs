@@ -7,7 +7,7 @@ use common::command;
 use common::plural::{counted, counted_with, grouped, listed};
 use common::shell::Command;
 use common::states::GroupState;
-use common::streams::is_internal_topic;
+use common::streams;
 use proto::v1::{self, GroupOffset};
 
 use super::observation::{Listing, Observation, covers};
@@ -23,6 +23,8 @@ pub(super) struct Groups {
     /// The names of the route's clusters.
     source: String,
     target: String,
+    /// Whether it is the planned end or cancel of a rolling switch.
+    ends_rolling: bool,
 }
 
 /// A group that reads topics of the switch.
@@ -135,11 +137,15 @@ impl Groups {
         let is_rolling = !listing.route.rolling_with.is_empty();
         let v1::Route { source, target, .. } = &listing.route;
         // In a rolling switch, a group can have a row from each of the two routes.
-        let mut uncovered = BTreeMap::<&String, BTreeSet<String>>::new();
+        let mut uncovered = BTreeMap::<&str, BTreeSet<String>>::new();
         for row in &listing.groups.groups {
             let topics = row.offsets.iter().map(|offset| &offset.topic).filter(|topic| !covers(plan, topic));
             uncovered.entry(&row.name).or_default().extend(topics.cloned());
         }
+        let owners = listing.moving_topics(plan).filter(|topic| !topic.rolling);
+        let owners = BTreeSet::from_iter(
+            owners.filter_map(|topic| streams::owner(&topic.topic, |id| uncovered.contains_key(id))),
+        );
         let mut all = Vec::new();
         for row in &listing.groups.groups {
             let offsets = Vec::from_iter(row.offsets.iter().filter(|offset| covers(plan, &offset.topic)).cloned());
@@ -152,11 +158,11 @@ impl Groups {
                 state: GroupState::parse(&row.state).unwrap_or(GroupState::Failing),
                 trouble: row.trouble.clone(),
                 is_unsupported: row.is_unsupported,
-                staying: uncovered[&row.name].clone(),
+                staying: uncovered[row.name.as_str()].clone(),
                 left_out: row.left_out.iter().filter(|topic| !elsewhere.contains(topic)).cloned().collect(),
                 kept_by: BTreeSet::new(),
                 has_members: row.has_members_at_source,
-                moves_state: offsets.iter().any(|offset| is_internal_topic(&row.name, &offset.topic)),
+                moves_state: owners.contains(row.name.as_str()),
                 skipped_max: if is_rolling { one_way.map(|offset| offset.preexisting_offsets).sum() } else { 0 },
                 offsets,
                 role: Role::Moves,
@@ -171,7 +177,14 @@ impl Groups {
         }
         let unread = listing.groups.unread.get(&listing.route.name).cloned();
         let age = listing.groups.age_ms.map(Duration::from_millis);
-        Self { all, age, unread, source: source.clone(), target: target.clone() }
+        Self {
+            all,
+            age,
+            unread,
+            source: source.clone(),
+            target: target.clone(),
+            ends_rolling: ends_rolling && !plan.now,
+        }
     }
 }
 
@@ -258,6 +271,9 @@ pub(super) fn conditions(observed: &Observation, lacks_source: bool, unread_boun
     let mut named = BTreeSet::new();
     for group in &groups.all {
         let mut conditions = Vec::from_iter(of_role(group, &observed.route, groups));
+        if groups.ends_rolling && group.moves_state {
+            conditions.extend(of_streams_state(group, &groups.source));
+        }
         if group.role.needs_offsets() {
             conditions.extend(findings(group, outage, unread_bound));
         }
@@ -311,6 +327,20 @@ fn of_role(group: &Group, route: &str, Groups { source, target, .. }: &Groups) -
         ),
         Role::HasMoved => Condition::ok(Code::GroupsBehind, format!("at home at cluster {target}")),
     })
+}
+
+/// For a Kafka Streams application whose internal topics move with the end of a rolling switch.
+fn of_streams_state(group: &Group, source: &str) -> Option<Condition> {
+    if group.role == Role::KeepsRunning {
+        let detail = format!("has members at cluster {source}, which may still write its internal topics");
+        return Some(
+            Condition::unknown(Code::SplitGroups, detail).with_remedy("stop them, and let their sessions end"),
+        );
+    }
+    let repeats = group.role == Role::Moves && group.offsets.iter().any(|offset| !offset.repeats.is_empty());
+    let detail = "would read records again, so the state of this Streams application would stay wrong";
+    repeats
+        .then(|| Condition::failed(Code::RepeatedRecords, detail, format!("let it catch up at cluster {source} first")))
 }
 
 fn findings(group: &Group, outage: Option<&str>, unread_bound: &str) -> Vec<Condition> {
@@ -462,7 +492,9 @@ mod tests {
             reader.offsets[0].topic = topic.into();
             reader.offsets.push(GroupOffset { topic: "b".into(), ..Default::default() });
             let plan = SwitchPlan { topics: [topic.parse().unwrap()].into(), ..plan(false, &[]) };
-            let observed = Observation::of(&listing(Lag::ZERO, vec![reader]), &plan);
+            let mut listing = listing(Lag::ZERO, vec![reader]);
+            listing.topics[0].topic = topic.into();
+            let observed = Observation::of(&listing, &plan);
             let remedies = Vec::from_iter(split(&observed).into_iter().map(|found| found.remedy));
             assert_eq!(remedies.len(), usize::from(is_split), "{topic}");
             assert!(remedies.iter().all(|remedy| remedy.ends_with("--with-topics`")), "{remedies:?}");
@@ -480,6 +512,18 @@ mod tests {
         let found = conditions(&Observation::of(&listing, &plan(false, &[])), false, "").remove(0);
         assert!(found.code == Code::UnreadRecords && found.detail.contains("7 records"), "{found:?}");
         assert_eq!(found.scope.names, ["g"]);
+    }
+
+    #[test]
+    fn the_end_moves_no_state_of_a_streams_application_that_runs_or_would_repeat_records() {
+        let mut inexact = group("g", "synced", 50, 0);
+        inexact.offsets[0].repeats = "two writers".into();
+        for (group, code) in [(running(), Code::SplitGroups), (inexact, Code::RepeatedRecords)] {
+            let mut listing = listing(Lag::ZERO, vec![group]);
+            listing.topics[0].rolling = true;
+            listing.topics.push(v1::Topic { topic: "g-sum-changelog".into(), ..Default::default() });
+            assert_eq!(conditions(&Observation::of(&listing, &plan(false, &[])), false, "")[0].code, code);
+        }
     }
 
     #[test]

@@ -22,7 +22,9 @@ fn an_inexact_move_needs_consent_and_a_streams_application_takes_its_topics_alon
     producer.begin();
     sites.write_with(&producer, West, changelog, 5);
     producer.commit();
-    sites.add_route("r", "crossed", "");
+    let forgotten = "crossed-scripted-sum-changelog";
+    sites.admin(West).create_topic(forgotten, 1, &[]);
+    sites.add_route("r", "crossed", &format!("--exclude {forgotten}"));
     sites.ok("route switch r --rolling");
 
     // Each cluster has its own records before those of the other one.
@@ -40,7 +42,14 @@ fn an_inexact_move_needs_consent_and_a_streams_application_takes_its_topics_alon
         assert!(shown.contains("move anyway?"), "{shown}");
         assert_eq!(home(&sites, "r", asked), expected);
     }
+    sites.expect(&format!("group move {scripted} --to east --with-topics"), 4, &[forgotten]);
     sites.expect(&format!("group move {scripted} --to east"), 0, &["not exact"]);
+    sites.set_offset(West, scripted, orders, 1_004);
+    sites.expect(&format!("group move {scripted} --to east --exact"), 4, &["up to 3 records again"]);
+    assert!(home(&sites, "r", scripted) == "east" && sites.offset(East, scripted, orders) == Some(0));
+    sites.ok(&format!("group move {scripted} --to east"));
+    assert_eq!(sites.offset(East, scripted, orders), Some(1));
+
     let command = format!("group move {app} --to east");
     sites.expect(&command, 4, &["exactly-once", "--accept repeated-records"]);
     sites.expect(&format!("{command} --accept repeated-records --dry-run"), 0, &["--with-topics"]);

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::ids::RouteName;
+use common::plural::listed;
 use common::reason::Side;
 use model::condition::{Code, Condition};
 use model::table::{Command, State, SwitchPlan};
@@ -45,14 +46,11 @@ pub fn for_switch(state: &State, syncs: &Syncs, route: &RouteName, plan: &Switch
 fn unsynced_progress(homes: &Homes<'_>, name: &str, whole: &WholeGroup<'_>) -> Option<Condition> {
     let source = homes.cluster(Side::Source);
     let target = homes.cluster(Side::Target);
-    let mut arrived = whole.parts.iter().filter(|part| part.home == target).map(|part| part.group);
-    arrived.find(|group| group.has_other_commits && !group.has_members_at(group.home))?;
+    let request = after_stop(homes);
+    let mut behind = whole.parts.iter().filter(|part| part.is_taken_along(&request)).map(|part| part.group);
+    behind.find(|group| group.has_other_commits && !group.has_members_at(group.home))?;
     let command = command!("replisome group move {} --route {} --to {}", name, homes.name, target);
-    let take_along = match whole.decide(&after_stop(homes)) {
-        Decision::TakeAlong(_) => command.clone(),
-        Decision::Conflict(_) => command.clone().with("--offsets-from", [source]),
-        _ => return None,
-    };
+    let take_along = command.clone().with("--offsets-from", whole.conflicting_part(&request).map(|_| source));
     let detail =
         format!("has progress at cluster {source} that cluster {target} lacks, and would repeat those records");
     let remedy = format!("to take it along: {take_along}; to discard it: {}", command.with("--offsets-from", [target]));
@@ -71,24 +69,42 @@ fn slow_committer(homes: &Homes<'_>, name: &str, whole: &WholeGroup<'_>) -> Opti
     Some(Condition::failed(Code::GroupsBehind, detail, remedy).on_route(homes.name).about([name]))
 }
 
-/// For the groups that move with a switch: the commands that also move them in the routes that earlier switches have
-/// reversed. A group whose offsets there are not exact stays, and keeps its note `groups-stayed`.
-pub fn moves_in_other_routes<'g>(
-    homes: &Homes<'_>,
-    plan: &SwitchPlan,
-    groups: impl IntoIterator<Item = &'g String>,
-) -> Vec<Command> {
-    let request = after_stop(homes);
-    let mut moves = Vec::new();
-    for name in groups {
-        let mut rest = homes.whole(name);
-        rest.parts
-            .retain(|part| *part.home != request.to && part.group.home == Side::Target && *part.route != plan.back);
-        if matches!(rest.decide(&request), Decision::Ready(arrival) if arrival.repeated_max == 0) {
-            moves.push((name, rest.parts.iter().map(|part| part.route.clone()).collect()));
+/// What follows for the groups of a switch in the topics that were switched earlier.
+#[derive(Default)]
+pub struct EarlierWaves {
+    /// They move the groups in other routes. The switch itself does that in its reverse route.
+    pub commands: Vec<Command>,
+    /// About the groups whose offsets in those topics are not exact, or not at the target yet.
+    pub note: Option<String>,
+}
+
+impl EarlierWaves {
+    pub fn of<'g>(homes: &Homes<'_>, plan: &SwitchPlan, groups: impl IntoIterator<Item = &'g String>) -> Self {
+        let request = after_stop(homes);
+        let mut moves = Vec::new();
+        let mut unready = Vec::new();
+        for name in groups {
+            let mut rest = homes.whole(name);
+            rest.parts
+                .retain(|part| *part.home != request.to && part.group.home == Side::Target && part.rolling.is_none());
+            match rest.decide(&request) {
+                Decision::Unchanged => {}
+                Decision::Ready(arrival) if arrival.repeated_max == 0 => {
+                    let routes = rest.parts.iter().map(|part| part.route).filter(|route| **route != plan.back);
+                    moves.push((name, routes.cloned().collect()));
+                }
+                _ => unready.push(name),
+            }
         }
+        let note = unready.first().map(|first| {
+            format!(
+                "these groups may repeat records of topics that were switched earlier: {}; before you start each: {}",
+                listed(&unready),
+                command!("replisome group move {} --route {} --to {}", first, homes.name, request.to)
+            )
+        });
+        Self { commands: move_commands(moves, &request.to), note }
     }
-    move_commands(moves, &request.to)
 }
 
 /// The switch has its own wait for commits to end.

@@ -74,7 +74,7 @@ use shared::SharedTopics;
 use sync::{SyncInput, Synced, Syncer};
 use view::View;
 
-pub use at_switch::{for_switch, moves_in_other_routes};
+pub use at_switch::{EarlierWaves, for_switch};
 pub use memory::OffsetsByGroup;
 pub use moves::{Arrival, Decision, Move, Part, WholeGroup};
 pub use orders::{Order, OrderResults, PlacedOrder};

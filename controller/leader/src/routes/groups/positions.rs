@@ -1,7 +1,7 @@
 //! Requests the translations that the groups of a sync need, and enters the results into their positions.
 //!
 //! Each position is translated from the group's home to its standby. A doubted offset at the standby is also translated
-//! back, which gives its `Lead`.
+//! back, which gives its `Lead`. So are all offsets there if a move may take them along.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,7 @@ use logs::translation::pair::Outcome;
 use model::table::Risk;
 
 use super::commits::Lead;
+use super::memory::Author;
 use super::moves::Move;
 use super::orders::RouteOrders;
 use super::read::Group;
@@ -26,8 +27,8 @@ use crate::clusters::Cluster;
 #[derive(Default)]
 pub(super) struct Requests {
     pub all: Vec<Request>,
-    /// The indexes of the group and of the position, for each request.
-    owners: Vec<(usize, usize)>,
+    /// The indexes of the group and of the position, for each request. An offset that is taken along has no position.
+    owners: Vec<(usize, Option<usize>)>,
 }
 
 /// High watermarks of one cluster.
@@ -45,7 +46,12 @@ impl Requests {
         for standby in Side::BOTH {
             let ends = read_ends(clusters[standby], standby, orders, groups)?;
             for (index, group) in groups.iter_mut().enumerate().filter(|(_, group)| group.standby_side() == standby) {
-                requests.add(view, index, orders.moves.get(&group.status.name), &ends, group);
+                let request = orders.moves.get(&group.status.name);
+                requests.add(view, index, request, &ends, group);
+                let home = view.cluster(standby.other());
+                if request.is_some_and(|request| request.to == *home && !request.takes_offsets_from(home)) {
+                    requests.add_from_standby(view, index, group);
+                }
             }
         }
         Ok(requests)
@@ -102,12 +108,40 @@ impl Requests {
                     let home = status.home.other();
                     let offset = HomeOffset::new(offset);
                     self.all.push(Request { home, offset, other_offset: None, is_thorough: true, ..forward.clone() });
-                    self.owners.push((group_index, index));
+                    self.owners.push((group_index, Some(index)));
                 }
                 Some(_) => {}
             }
             self.all.push(forward);
-            self.owners.push((group_index, index));
+            self.owners.push((group_index, Some(index)));
+        }
+    }
+
+    fn add_from_standby(&mut self, view: &View, group_index: usize, group: &mut Group) {
+        let Group { status, memory, standby: Some(standby), .. } = group else { return };
+        let are_own =
+            standby.known.iter().all(|(partition, offset)| memory.synced.author(partition, offset) == Author::Known);
+        let follows_home = are_own && standby.extra.is_empty() && memory.diverged_at.is_none();
+        if follows_home || status.is_shared() {
+            return;
+        }
+        status.repeated_from_standby = Some(0);
+        let side = status.home.other();
+        let at_home = BTreeMap::from_iter(status.positions.iter().map(|one| (&one.target, one.next_at_source)));
+        for (partition, offset) in standby.known.iter().chain(&standby.extra) {
+            let source = if side == Side::Source { Some(partition.clone()) } else { view.counterpart(side, partition) };
+            let Some(source) = source else { continue };
+            self.all.push(Request {
+                group: status.name.clone(),
+                source,
+                home: side,
+                offset: HomeOffset::new(offset.next_offset.0),
+                other_offset: at_home.get(partition).copied().map(OtherOffset::new),
+                passes_foreign_records: false,
+                is_shared: false,
+                is_thorough: true,
+            });
+            self.owners.push((group_index, None));
         }
     }
 
@@ -115,6 +149,12 @@ impl Requests {
     pub fn enter(&self, outcomes: Vec<Outcome>, groups: &mut [Group]) {
         for ((request, &(group, position)), outcome) in self.all.iter().zip(&self.owners).zip(outcomes) {
             let Group { status, leads, .. } = &mut groups[group];
+            let Some(position) = position else {
+                let finished = outcome.ok().flatten().filter(|translated| !translated.may_improve);
+                let both = status.repeated_from_standby.zip(finished);
+                status.repeated_from_standby = both.map(|(records, translated)| records + translated.repeated_max);
+                continue;
+            };
             let position = &mut status.positions[position];
             if request.home != status.home {
                 leads.extend(lead(position, &outcome).map(|lead| (position.target.clone(), lead)));

@@ -55,6 +55,9 @@ pub struct GroupStatus {
     pub follows_deletion: bool,
     /// Whether the standby has commits of someone else, which the route leaves alone.
     pub has_other_commits: bool,
+    /// For a move to the present home: how many records it repeats at most with the offsets of the standby, once those
+    /// are translated.
+    pub repeated_from_standby: Option<u64>,
     /// Whether it is used at the standby, and may have committed at home since that began.
     pub has_conflict: bool,
     /// The starts of the syncs that saw that beginning, and the last commit at home.
@@ -280,6 +283,7 @@ impl GroupStatus {
             standby_only: BTreeSet::new(),
             follows_deletion: false,
             has_other_commits: false,
+            repeated_from_standby: None,
             has_conflict: false,
             diverged_at: None,
             home_committed_at: None,

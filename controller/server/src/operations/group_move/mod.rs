@@ -50,6 +50,7 @@ struct Mover<'a> {
     request: Move,
     groups: BTreeSet<String>,
     must_be_exact: bool,
+    switches_topics: bool,
 }
 
 /// The result of one sync of each route.
@@ -65,11 +66,6 @@ pub async fn move_groups(server: &Server, request: v1::MoveGroupsRequest) -> Res
     let routes = mover.with_homes(|homes| mover.check(homes))??;
     let outcomes = if mover.is_other_cluster_lost(&routes).await? {
         let mut outcomes = mover.without_other_cluster().await?;
-        for outcome in outcomes.iter_mut().filter(|one| mover.must_be_exact && one.state == MoveState::Ready) {
-            let why = "the other cluster does not respond, so it can repeat what it has read since its last sync";
-            outcome.revoke(MoveState::Refused, why.to_owned());
-            outcome.row.is_inexact = true;
-        }
         mover.change_homes(&context, &mut outcomes).await?;
         outcomes
     } else {
@@ -88,6 +84,7 @@ impl<'a> Mover<'a> {
             request.groups.iter().map(|group| parse::text("group", group.clone())).collect::<Result<_, _>>()?;
         let route = parse::filter(&request.route)?;
         let must_be_exact = request.exact;
+        let switches_topics = request.with_topics;
         let request = Move {
             to: parse::name(&request.to)?,
             offsets_from: parse::filter(&request.offsets_from)?,
@@ -102,7 +99,7 @@ impl<'a> Mover<'a> {
             Some(route) => route,
             None => find_route(&leading.handle.state(), &syncs, &groups, &request.to)?,
         };
-        Ok(Self { server, leading, route, request, groups, must_be_exact })
+        Ok(Self { server, leading, route, request, groups, must_be_exact, switches_topics })
     }
 
     fn with_homes<T>(&self, read: impl FnOnce(&Homes<'_>) -> T) -> Result<T, RequestError> {
@@ -166,8 +163,8 @@ impl<'a> Mover<'a> {
         };
         let mut round = self.decide(&order, wait).await?;
         order.request.removes_members = false;
-        if self.may_act(&round.outcomes) && round.outcomes.iter().any(|one| !one.reversed_routes.is_empty()) {
-            self.set_homes(context, &round.outcomes, |one| &one.reversed_routes, &self.other_cluster()?).await?;
+        if self.may_act(&round.outcomes) && round.outcomes.iter().any(|one| !one.reversed_routes().is_empty()) {
+            self.set_homes(context, &round.outcomes, Outcome::reversed_routes, &self.other_cluster()?).await?;
             drop(round);
             round = self.decide(&order, wait).await?;
         }
@@ -189,11 +186,15 @@ impl<'a> Mover<'a> {
 
     async fn decide(&self, order: &Order, wait: Duration) -> Result<Round, RequestError> {
         let mut round = self.sync(order, wait).await?;
+        if self.switches_topics {
+            self.confirm_internal_topics(&mut round.outcomes).await?;
+        }
         if !self.request.accepted.contains(&Risk::RepeatedRecords) {
             self.protect_streams_state(&mut round.outcomes).await?;
         }
         if self.must_be_exact {
-            round.outcomes.iter_mut().for_each(Outcome::refuse_unless_exact);
+            let from = self.other_cluster()?;
+            round.outcomes.iter_mut().for_each(|one| one.refuse_unless_exact(&self.request, &from));
         }
         Ok(round)
     }
@@ -220,7 +221,7 @@ impl<'a> Mover<'a> {
         let mut outcomes = Vec::new();
         for group in &order.groups {
             let mut outcome = Outcome::of(&homes, &order.request, group, &results);
-            if outcome.state != MoveState::Waiting && !outcome.has_failed() {
+            if outcome.can_arrive() {
                 outcome.internal_topics = InternalTopics::of(&state, &syncs, &homes, group, from);
             }
             outcomes.push(outcome);
@@ -240,34 +241,6 @@ impl<'a> Mover<'a> {
             }
         }
         Ok(round)
-    }
-
-    /// An exactly-once application relies on never seeing a record twice.
-    async fn protect_streams_state(&self, outcomes: &mut [Outcome]) -> Result<(), RequestError> {
-        let is_at_risk = |one: &&mut Outcome| one.repeated_max() > 0 && !one.internal_topics.partitions.is_empty();
-        let at_risk = Vec::from_iter(outcomes.iter_mut().filter(is_at_risk));
-        if at_risk.is_empty() {
-            return Ok(());
-        }
-        let from = self.other_cluster()?;
-        let cluster = lookup::cluster(&self.leading.handle.state(), &from)?;
-        let partitions = at_risk.iter().map(|one| one.internal_topics.partitions.clone()).collect();
-        let found = streams::are_exactly_once(self.server, cluster, partitions).await;
-        for (index, outcome) in at_risk.into_iter().enumerate() {
-            match found.as_ref().map(|found| found[index]) {
-                Ok(false) => {}
-                Ok(true) => {
-                    outcome.refuse_to_repeat("the state of this exactly-once Streams application would stay wrong")
-                }
-                Err(error) if error.is_retryable() => {
-                    outcome.revoke(MoveState::Waiting, format!("its internal topics were not read: {error}"));
-                }
-                Err(error) => {
-                    outcome.refuse_to_repeat(&format!("it may be an exactly-once Streams application ({error})"))
-                }
-            }
-        }
-        Ok(())
     }
 
     /// A cluster does not list a group that it denies, so no sync finds that.
@@ -300,23 +273,23 @@ impl<'a> Mover<'a> {
             return Ok(());
         }
         for outcome in outcomes.iter_mut() {
-            if outcome.needs_overwrite() || !outcome.reversed_routes.is_empty() {
+            if outcome.needs_overwrite() || !outcome.reversed_routes().is_empty() {
                 outcome.revoke(MoveState::Waiting, "its translated offsets are not committed yet".to_owned());
             } else if outcome.state == MoveState::Ready {
                 outcome.state = MoveState::Moved;
             }
         }
-        self.set_homes(context, outcomes, |one| &one.changed_routes, &self.request.to).await
+        self.set_homes(context, outcomes, |one| one.changed_routes.clone(), &self.request.to).await
     }
 
     async fn set_homes(
         &self,
         context: &RequestContext,
         outcomes: &[Outcome],
-        routes_of: fn(&Outcome) -> &BTreeSet<RouteName>,
+        routes_of: fn(&Outcome) -> BTreeSet<RouteName>,
         to: &ClusterName,
     ) -> Result<(), RequestError> {
-        let moves = outcomes.iter().map(|one| (&one.row.group, routes_of(one).clone()));
+        let moves = outcomes.iter().map(|one| (&one.row.group, routes_of(one)));
         let commands = move_commands(moves, to);
         self.server.change_all(context, commands).await
     }
@@ -354,7 +327,14 @@ impl<'a> Mover<'a> {
         let has_failed = routes.iter().any(|route| errors.contains_key(route));
         let Move { to, offsets_from, .. } = &self.request;
         let are_at_home = |homes: &Homes<'_>| {
-            self.groups.iter().all(|group| homes.selecting(group).iter().all(|(_, route)| home_of(route, group) == to))
+            let has_run_elsewhere =
+                |group: &String| homes.whole(group).parts.iter().any(|part| part.is_taken_along(&self.request));
+            !self.must_be_exact
+                && !self.groups.iter().any(has_run_elsewhere)
+                && self
+                    .groups
+                    .iter()
+                    .all(|group| homes.selecting(group).iter().all(|(_, route)| home_of(route, group) == to))
         };
         if !has_failed || offsets_from.as_ref() != Some(to) && !self.with_homes(are_at_home)? {
             return Ok(false);
@@ -366,6 +346,12 @@ impl<'a> Mover<'a> {
     }
 
     async fn without_other_cluster(&self) -> Result<Vec<Outcome>, RequestError> {
+        if self.switches_topics || self.must_be_exact {
+            return Err(RequestError::Conflict(format!(
+                "--exact and --with-topics need cluster {}, which does not respond; if it is lost, see docs/disaster-recovery.md",
+                self.other_cluster()?
+            )));
+        }
         let to = &self.request.to;
         let cluster = lookup::cluster(&self.leading.handle.state(), to)?;
         let names = Vec::from_iter(self.groups.iter().cloned());

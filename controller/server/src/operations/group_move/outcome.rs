@@ -23,8 +23,6 @@ pub(super) struct Outcome {
     pub state: MoveState,
     /// The routes whose entry in the table can change now.
     pub changed_routes: BTreeSet<RouteName>,
-    /// See `Decision::TakeAlong`.
-    pub reversed_routes: BTreeSet<RouteName>,
     pub arrival: Option<Arrival>,
     /// What must happen before it can move without repeating records.
     remedy_if_inexact: String,
@@ -38,7 +36,6 @@ impl Outcome {
         Self {
             state,
             changed_routes: BTreeSet::new(),
-            reversed_routes: BTreeSet::new(),
             arrival: None,
             remedy_if_inexact: String::new(),
             internal_topics: InternalTopics::default(),
@@ -68,16 +65,13 @@ impl Outcome {
         }
         let is_leaving = routes.iter().any(|(_, route)| home_of(route, group) != to);
         let mut outcome = match decide(homes, request, group, &whole) {
-            Decision::Refuse(why) | Decision::Conflict(why) => Self::new(group, MoveState::Refused, why),
+            Decision::Refuse(why) => Self::new(group, MoveState::Refused, why),
             Decision::Wait(why) => Self::new(group, MoveState::Waiting, why),
-            Decision::TakeAlong(reversed_routes) => {
-                let detail = format!("its progress at cluster {} must first be taken along", homes.other_cluster(to));
-                Self { reversed_routes, ..Self::new(group, MoveState::Ready, detail) }
-            }
             Decision::Unchanged if is_leaving && whole.parts.is_empty() => Self::new(group, MoveState::Ready, ""),
             Decision::Unchanged => Self::new(group, MoveState::Unchanged, ""),
             Decision::Ready(arrival) => {
-                let state = if is_leaving || request.is_dry_run { MoveState::Ready } else { MoveState::Repaired };
+                let is_repair = !is_leaving && arrival.reversed_routes.is_empty();
+                let state = if is_repair && !request.is_dry_run { MoveState::Repaired } else { MoveState::Ready };
                 Self { arrival: Some(arrival), ..Self::new(group, state, "") }
             }
         };
@@ -103,6 +97,9 @@ impl Outcome {
             homes.other_cluster(to)
         );
         let mut outcome = Self { changed_routes, ..Self::new(group, state, "") };
+        if state == MoveState::Unchanged {
+            outcome.row.detail = "the other cluster was not checked".to_owned();
+        }
         outcome.row.routes = selecting.into_iter().map(|(name, _)| name.to_string()).collect();
         outcome.row.notes.push(note);
         outcome
@@ -112,13 +109,23 @@ impl Outcome {
         matches!(self.state, MoveState::Refused | MoveState::Unknown)
     }
 
+    /// Whether nothing stands in its way.
+    pub fn can_arrive(&self) -> bool {
+        self.state != MoveState::Waiting && !self.has_failed()
+    }
+
+    pub fn reversed_routes(&self) -> BTreeSet<RouteName> {
+        self.arrival.as_ref().map(|arrival| arrival.reversed_routes.clone()).unwrap_or_default()
+    }
+
     pub fn needs_overwrite(&self) -> bool {
         self.arrival.as_ref().is_some_and(|arrival| arrival.needs_overwrite)
     }
 
     /// How many records it repeats at most if it moves now.
     pub fn repeated_max(&self) -> u64 {
-        if self.changed_routes.is_empty() { 0 } else { self.arrival.as_ref().map_or(0, |arrival| arrival.repeated_max) }
+        let is_repair = self.changed_routes.is_empty() && self.reversed_routes().is_empty();
+        if is_repair { 0 } else { self.arrival.as_ref().map_or(0, |arrival| arrival.repeated_max) }
     }
 
     /// Takes back the decision that it can move.
@@ -127,13 +134,21 @@ impl Outcome {
         self.row.detail = detail;
         self.row.notes.clear();
         self.changed_routes.clear();
-        self.reversed_routes.clear();
         self.arrival = None;
+        self.internal_topics = InternalTopics::default();
     }
 
-    pub fn refuse_unless_exact(&mut self) {
+    pub fn refuse_unless_exact(&mut self, request: &Move, from: &ClusterName) {
+        let passed = self.arrival.as_ref().map_or(0, |arrival| arrival.passed);
         let why = if self.repeated_max() > 0 {
             format!("{}; {}", self.repeats(), self.remedy_if_inexact)
+        } else if passed > 0 && request.offsets_from.is_none() {
+            format!(
+                "it has commits of its own at cluster {to}, which pass up to {} that it has not read at cluster {from}; \
+                 choose with --offsets-from {from} or --offsets-from {to}",
+                counted(grouped(passed), "record"),
+                to = request.to
+            )
         } else if self.state == MoveState::Ready && !self.row.left_out.is_empty() {
             let topics = listed(&self.row.left_out);
             format!("its offsets in topics that are not copied would stay behind: {topics}; first add those to a route")
@@ -181,9 +196,7 @@ impl Outcome {
         self.remedy_if_inexact = remedy_if_inexact(&leaving, from);
         if arrival.keeps_offsets {
             row.notes.extend(kept_offsets(arrival, from));
-            return;
-        }
-        if arrival.repeated_max > 0 {
+        } else if arrival.repeated_max > 0 {
             row.notes.extend(leaving.positions().find_map(|one| one.reread_reason.as_ref()).map(ToString::to_string));
         }
         // Only the application itself writes its internal topics.
@@ -198,16 +211,14 @@ impl Outcome {
 
 /// Adds what the table and other clusters forbid.
 fn decide(homes: &Homes<'_>, request: &Move, group: &str, whole: &WholeGroup<'_>) -> Decision {
-    let decision = whole.decide(request);
-    let is_reversed = |route| matches!(&decision, Decision::TakeAlong(routes) if routes.contains(route));
     let changing =
-        Vec::from_iter(whole.parts.iter().filter(|part| *part.home != request.to || is_reversed(part.route)));
+        Vec::from_iter(whole.parts.iter().filter(|part| *part.home != request.to || part.is_taken_along(request)));
     if let Some(why) = changing.iter().find_map(|part| homes.refusal_of(part)) {
         return Decision::Refuse(why);
     }
     match homes.unread_neighbour(group) {
         Some(route) if !changing.is_empty() => Decision::Wait(format!("the groups of route {route} are not known yet")),
-        _ => decision,
+        _ => whole.decide(request),
     }
 }
 
@@ -240,7 +251,7 @@ fn kept_offsets(arrival: &Arrival, from: &ClusterName) -> Vec<String> {
 }
 
 fn unconfirmed_stop(leaving: &WholeGroup<'_>, from: &ClusterName) -> Option<String> {
-    leaving.parts.iter().find(|part| part.group.is_simple)?;
+    leaving.parts.iter().find(|part| part.group.is_simple && !part.group.positions.is_empty())?;
     let commit = match leaving.parts.iter().filter_map(|part| part.group.last_commit_age).min() {
         Some(age) => format!("its last commit was {} s ago", age.as_secs()),
         None => "this leader has seen no commit".to_owned(),

@@ -4,13 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, RouteName, TopicName, TopicPartition};
-use common::streams::is_internal_topic;
+use common::plural::listed;
+use common::states::MoveState;
+use common::streams::{is_internal_topic, owner};
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::error::Error;
+use leader::base::errors::RequestError;
+use leader::base::lookup;
 use leader::clusters::ClusterAccess;
 use leader::routes::groups::homes::{Homes, Syncs};
 use model::table::State;
 
+use super::Mover;
+use super::outcome::Outcome;
 use crate::base::Server;
 use crate::operations::switch::checks::batch_headers::{self, READ_TIMEOUT};
 
@@ -26,19 +32,72 @@ pub(super) struct InternalTopics {
     pub partitions: BTreeSet<TopicPartition>,
 }
 
+/// All topics and groups of the cluster that a group leaves.
+struct ClusterNames {
+    topics: Vec<TopicName>,
+    groups: BTreeSet<String>,
+}
+
+impl Mover<'_> {
+    /// Without a copy of a changelog, the application would start with an empty store.
+    pub(super) async fn confirm_internal_topics(&self, outcomes: &mut [Outcome]) -> Result<(), RequestError> {
+        let arriving = Vec::from_iter(outcomes.iter_mut().filter(|one| one.can_arrive()));
+        if arriving.is_empty() {
+            return Ok(());
+        }
+        let cluster = lookup::cluster(&self.leading.handle.state(), &self.other_cluster()?)?;
+        let names = self.server.probes.send(cluster, READ_TIMEOUT, ClusterNames::read).await;
+        for outcome in arriving {
+            match names.as_ref().map(|names| outcome.internal_topics.confirm(&outcome.row.group, names)) {
+                Ok(uncopied) if uncopied.is_empty() => {}
+                Ok(uncopied) => outcome.revoke(
+                    MoveState::Refused,
+                    format!("no route copies its internal topics {}; add them to a route first", listed(uncopied)),
+                ),
+                Err(error) => outcome.revoke(MoveState::Waiting, format!("its internal topics are not known: {error}")),
+            }
+        }
+        Ok(())
+    }
+
+    /// An exactly-once application relies on never seeing a record twice.
+    pub(super) async fn protect_streams_state(&self, outcomes: &mut [Outcome]) -> Result<(), RequestError> {
+        let is_at_risk = |one: &&mut Outcome| one.repeated_max() > 0 && !one.internal_topics.partitions.is_empty();
+        let at_risk = Vec::from_iter(outcomes.iter_mut().filter(is_at_risk));
+        if at_risk.is_empty() {
+            return Ok(());
+        }
+        let from = self.other_cluster()?;
+        let cluster = lookup::cluster(&self.leading.handle.state(), &from)?;
+        let partitions = at_risk.iter().map(|one| one.internal_topics.partitions.clone()).collect();
+        let found = are_exactly_once(self.server, cluster, partitions).await;
+        for (index, outcome) in at_risk.into_iter().enumerate() {
+            match found.as_ref().map(|found| found[index]) {
+                Ok(false) => {}
+                Ok(true) => {
+                    outcome.refuse_to_repeat("the state of this exactly-once Streams application would stay wrong")
+                }
+                Err(error) if error.is_retryable() => {
+                    outcome.revoke(MoveState::Waiting, format!("its internal topics were not read: {error}"));
+                }
+                Err(error) => {
+                    outcome.refuse_to_repeat(&format!("it may be an exactly-once Streams application ({error})"))
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
 impl InternalTopics {
     pub fn of(state: &State, syncs: &Syncs, homes: &Homes<'_>, group: &str, from: &ClusterName) -> Self {
-        // `counts-v2-sum-changelog` does not belong to `counts` if there is a group `counts-v2`.
-        let is_of_longer_id = |topic: &str| {
-            let mut ids = topic.match_indices('-').map(|(end, _)| &topic[..end]).filter(|id| id.len() > group.len());
-            ids.any(|id| is_internal_topic(id, topic) && syncs.values().any(|sync| sync.group(id).is_some()))
-        };
+        let is_group = |id: &str| id == group || syncs.values().any(|sync| sync.group(id).is_some());
         let mut found = Self::default();
         for (name, route) in homes.routes() {
             let is_outgoing = route.settings.source == *from;
             for (source, row) in state.switchable_topics(name) {
                 let topic = if is_outgoing { source } else { &row.target };
-                if !is_internal_topic(group, topic.as_str()) || is_of_longer_id(topic.as_str()) {
+                if !is_internal_topic(group, topic.as_str()) || owner(topic.as_str(), is_group) != Some(group) {
                     continue;
                 }
                 let partitions = state.partitions_of(name, source).map(|(id, _)| id.partition);
@@ -50,10 +109,28 @@ impl InternalTopics {
         }
         found
     }
+
+    /// The cluster also knows the groups and topics that no route selects. Returns the application's uncopied topics.
+    fn confirm<'a>(&mut self, group: &str, names: &'a ClusterNames) -> Vec<&'a TopicName> {
+        let is_own =
+            |topic: &TopicName| owner(topic.as_str(), |id| id == group || names.groups.contains(id)) == Some(group);
+        self.partitions.retain(|partition| is_own(&partition.topic));
+        self.unswitched.values_mut().for_each(|topics| topics.retain(is_own));
+        self.unswitched.retain(|_, topics| !topics.is_empty());
+        let copied = BTreeSet::from_iter(self.partitions.iter().map(|partition| &partition.topic));
+        names.topics.iter().filter(|topic| is_own(topic) && !copied.contains(topic)).collect()
+    }
+}
+
+impl ClusterNames {
+    /// Blocks.
+    fn read(admin: &dyn ClusterAdmin) -> Result<Self, Error> {
+        Ok(Self { topics: admin.topics()?.into_keys().collect(), groups: admin.groups()?.into_iter().collect() })
+    }
 }
 
 /// For the internal partitions of each application: whether their last batches belong to transactions.
-pub(super) async fn are_exactly_once(
+async fn are_exactly_once(
     server: &Server,
     cluster: ClusterConfig,
     applications: Vec<BTreeSet<TopicPartition>>,

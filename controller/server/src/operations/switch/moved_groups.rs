@@ -2,35 +2,41 @@
 
 use common::ids::{Partition, RouteName, TopicPartition};
 use leader::routes::groups::homes::Homes;
-use leader::routes::groups::{OffsetsByGroup, moves_in_other_routes};
+use leader::routes::groups::{EarlierWaves, OffsetsByGroup};
 use leader::{LeaderHandle, RequestContext};
 use model::switch::Observation;
-use model::table::{Command, SwitchPlan};
+use model::table::SwitchPlan;
 
 use crate::base::Server;
 
-/// Returns a note if that has failed. The switch itself is done by then.
-pub async fn finish(
-    server: &Server,
-    handle: &LeaderHandle,
-    context: &RequestContext,
-    (route, plan): (&RouteName, &SwitchPlan),
-    observed: &Observation,
-) -> Option<String> {
-    if plan.now {
-        return None;
-    }
-    let offsets = offsets_at_target(observed);
-    let commands = commands(handle, route, plan, &offsets);
-    handle.note_switched_groups(plan.back.clone(), offsets);
-    let error = server.change_all(context, commands).await.err()?;
-    Some(format!("groups may not have moved in the routes of earlier switches: {error}; see `replisome status`"))
+pub struct MovedGroups {
+    reverse: RouteName,
+    offsets: OffsetsByGroup,
+    earlier: EarlierWaves,
 }
 
-fn commands(handle: &LeaderHandle, route: &RouteName, plan: &SwitchPlan, groups: &OffsetsByGroup) -> Vec<Command> {
-    let syncs = handle.groups();
-    let state = handle.state();
-    Homes::of(&state, &syncs, route).map(|homes| moves_in_other_routes(&homes, plan, groups.keys())).unwrap_or_default()
+impl MovedGroups {
+    /// Call it before the routes change. A failover has none: it has waited for no offset.
+    pub fn of(handle: &LeaderHandle, route: &RouteName, plan: &SwitchPlan, observed: &Observation) -> Self {
+        let offsets = if plan.now { OffsetsByGroup::new() } else { offsets_at_target(observed) };
+        let syncs = handle.groups();
+        let state = handle.state();
+        let earlier = Homes::of(&state, &syncs, route).map(|homes| EarlierWaves::of(&homes, plan, offsets.keys()));
+        Self { reverse: plan.back.clone(), offsets, earlier: earlier.unwrap_or_default() }
+    }
+
+    /// Returns notes. It cannot fail, because the switch is done by then.
+    pub async fn finish(self, server: &Server, handle: &LeaderHandle, context: &RequestContext) -> Vec<String> {
+        handle.note_switched_groups(self.reverse, self.offsets);
+        let mut notes = Vec::from_iter(self.earlier.note);
+        let result = server.change_all(context, self.earlier.commands).await;
+        if let Err(error) = result {
+            notes.push(format!(
+                "groups may not have moved in the routes of earlier switches: {error}; see `replisome status`"
+            ));
+        }
+        notes
+    }
 }
 
 fn offsets_at_target(observed: &Observation) -> OffsetsByGroup {

@@ -21,6 +21,7 @@ use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::{Instant, timeout};
 
 use super::cutover::{self, Scope};
+use super::moved_groups::MovedGroups;
 use super::{handover, rolling};
 use crate::base::switches::{OpenSearches, SwitchWork};
 use crate::base::{Leadership, Server};
@@ -256,11 +257,11 @@ impl Execution<'_> {
         if let Some(why) = cutover::commit(self.server, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));
         }
+        let moved_groups = MovedGroups::of(handle, route, plan, &observed);
         let mut reply =
             self.server.change(self.request.context.clone(), Command::Switch(handover.command), handover.notes).await?;
-        let note =
-            super::moved_groups::finish(self.server, handle, &self.request.context, (route, plan), &observed).await;
-        reply.notes.extend(note);
+        let notes = moved_groups.finish(self.server, handle, &self.request.context).await;
+        reply.notes.extend(notes);
         Ok(v1::AdvanceSwitchReply {
             notes: reply.notes,
             ..self.work.machine.report(SwitchState::Done, None, plan, observed)

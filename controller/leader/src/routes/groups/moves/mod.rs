@@ -60,10 +60,6 @@ pub struct Part<'a> {
 pub enum Decision {
     Wait(String),
     Refuse(String),
-    /// Both clusters have commits of their own, so the operator must choose.
-    Conflict(String),
-    /// In these routes, the group has run at the cluster that it is to leave. That must first become its home there.
-    TakeAlong(BTreeSet<RouteName>),
     /// The destination is its home, and lacks none of its progress.
     Unchanged,
     Ready(Arrival),
@@ -80,6 +76,8 @@ pub struct Arrival {
     pub passed: u64,
     /// Whether offsets that an ordinary sync leaves alone must still be replaced.
     pub needs_overwrite: bool,
+    /// In these routes, the group has run at the cluster that it is to leave. That must first become its home there.
+    pub reversed_routes: BTreeSet<RouteName>,
 }
 
 /// What a move means for one part.
@@ -121,20 +119,13 @@ impl<'a> WholeGroup<'a> {
         if let Some(why) = first(Part::awaited_stop).or_else(|| first(Part::awaited_translation)) {
             return Decision::Wait(why);
         }
-        if request.offsets_from.is_none()
-            && let Some((part, _)) = actions.iter().find(|(part, action)| self.has_conflict(part, *action))
-        {
-            return Decision::Conflict(texts::conflict(part));
+        if let Some(part) = self.conflicting_part(request) {
+            return Decision::Refuse(texts::conflict(part));
         }
-        if let Some(why) = first(Part::blocking_members) {
+        if let Some(why) = first(Part::blocking_members).or_else(|| first(Part::awaited_progress)) {
             return Decision::Wait(why);
         }
-        let behind = actions.iter().filter(|(_, action)| *action == Action::TakeAlong);
-        let routes = BTreeSet::from_iter(behind.map(|(part, _)| part.route.clone()));
-        if !routes.is_empty() {
-            return Decision::TakeAlong(routes);
-        }
-        if let Some(why) = first(Part::unaccepted_risk) {
+        if let Some(why) = self.unaccepted_risk(request) {
             return Decision::Refuse(why);
         }
         if actions.iter().all(|(_, action)| *action == Action::Stay) {
@@ -142,20 +133,22 @@ impl<'a> WholeGroup<'a> {
         }
         let mut arrival = Arrival::default();
         for (part, action) in actions {
-            arrival.add(part.group, action, request);
+            arrival.add(part, action, request);
         }
         Decision::Ready(arrival)
     }
 
-    /// Whether the standby of this part has advanced, and its home too.
+    /// A part with commits of others at its standby, if its home has advanced too and the operator has not chosen.
+    pub fn conflicting_part(&self, request: &Move) -> Option<&Part<'a>> {
+        if request.offsets_from.is_some() {
+            return None;
+        }
+        self.parts.iter().find(|part| self.has_conflict(part, part.action(request)))
+    }
+
     fn has_conflict(&self, part: &Part<'_>, action: Action) -> bool {
         let group = part.group;
-        let has_advanced = match action {
-            Action::Keep => group.has_other_commits,
-            // An offset that the home lacks competes with nothing.
-            Action::TakeAlong => part.has(Standing::Ahead),
-            _ => false,
-        };
+        let has_advanced = action != Action::Stay && part.has_diverged();
         // Nothing may set the destination back, or commit beside its members.
         let is_home_in_use =
             action == Action::TakeAlong && (part.has(Standing::SetBack) || group.has_members_at(group.home));
@@ -184,6 +177,11 @@ impl<'a> WholeGroup<'a> {
         topics
     }
 
+    /// What would refuse the group once it has stopped.
+    pub fn unaccepted_risk(&self, request: &Move) -> Option<String> {
+        self.parts.iter().find_map(|part| part.unaccepted_risk(part.action(request), request))
+    }
+
     pub fn positions(&self) -> impl Iterator<Item = &'a Position> {
         self.parts.iter().flat_map(|part| &part.group.positions)
     }
@@ -193,6 +191,16 @@ impl Part<'_> {
     /// The side of the part's route.
     pub fn side_of(&self, cluster: &ClusterName) -> Side {
         if cluster == self.home { self.group.home } else { self.group.home.other() }
+    }
+
+    /// Whether the destination is its home, and lacks progress of the other cluster.
+    pub fn is_taken_along(&self, request: &Move) -> bool {
+        self.action(request) == Action::TakeAlong
+    }
+
+    /// An offset that the home lacks competes with nothing, and so does not count.
+    fn has_diverged(&self) -> bool {
+        self.has(Standing::Ahead) || self.has(Standing::SetBack)
     }
 
     fn has(&self, standing: Standing) -> bool {
@@ -205,7 +213,7 @@ impl Part<'_> {
             let has_started_there = group.has_members_at(group.home.other()) && !group.has_conflict;
             let keeps = match &request.offsets_from {
                 Some(cluster) => *cluster == request.to,
-                None => group.has_other_commits || has_started_there,
+                None => self.has_diverged() || has_started_there,
             };
             return if keeps { Action::Keep } else { Action::Translate };
         }
@@ -228,7 +236,7 @@ impl Part<'_> {
         let from = if *self.home == request.to { self.standby } else { self.home };
         let running = self.group.running[self.side_of(from)].as_ref()?;
         let matters = match action {
-            Action::Stay | Action::Repair => matches!(running, Running::Members(_) | Running::Transaction),
+            Action::Stay | Action::Repair => !running.is_presumed(),
             _ => !(request.assumes_stopped && running.is_presumed()),
         };
         matters.then(|| texts::running(running, from))
@@ -263,6 +271,12 @@ impl Part<'_> {
             .then(|| format!("its offsets at cluster {} are being checked", self.standby))
     }
 
+    fn awaited_progress(&self, action: Action, _: &Move) -> Option<String> {
+        let group = self.group;
+        let is_open = action == Action::TakeAlong && group.repeated_from_standby.is_none();
+        is_open.then(|| texts::uncopied(&group.topics_at(group.home.other())))
+    }
+
     /// Kafka accepts no commit from outside a group that has members.
     fn blocking_members(&self, action: Action, Move { to, .. }: &Move) -> Option<String> {
         let commits = matches!(action, Action::Translate | Action::TakeAlong);
@@ -284,9 +298,13 @@ impl Part<'_> {
 }
 
 impl Arrival {
-    fn add(&mut self, group: &GroupStatus, action: Action, request: &Move) {
+    fn add(&mut self, &Part { route, group, .. }: &Part<'_>, action: Action, request: &Move) {
         match action {
-            Action::Stay | Action::TakeAlong => {}
+            Action::Stay => {}
+            Action::TakeAlong => {
+                self.repeated_max += group.repeated_from_standby.unwrap_or(0);
+                self.reversed_routes.insert(route.clone());
+            }
             Action::Keep => {
                 self.keeps_offsets = true;
                 group.positions.iter().for_each(|position| self.keep(position));
@@ -294,7 +312,7 @@ impl Arrival {
             Action::Translate | Action::Repair => {
                 let keeps_extra = request.offsets_from.is_none() && group.has_extra_offsets();
                 self.keeps_offsets |= keeps_extra;
-                self.needs_overwrite |= group.has_other_commits || !keeps_extra && !group.standby_only.is_empty();
+                self.needs_overwrite |= !keeps_extra && (group.has_other_commits || !group.standby_only.is_empty());
                 group.positions.iter().for_each(|position| self.translate(position));
             }
         }

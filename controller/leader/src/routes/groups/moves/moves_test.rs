@@ -12,6 +12,7 @@ fn request(to: &str, offsets_from: Option<&str>) -> Move {
 fn group(change: impl FnOnce(&mut GroupStatus)) -> GroupStatus {
     let mut group = GroupStatus::new("g", Side::Source);
     group.positions.push(Position::translated(70, 50));
+    group.repeated_from_standby = Some(0);
     change(&mut group);
     group
 }
@@ -48,7 +49,7 @@ fn kept(passed: u64) -> Decision {
 }
 
 fn taken_along() -> Decision {
-    Decision::TakeAlong(["r0".parse().unwrap()].into())
+    Decision::Ready(Arrival { reversed_routes: ["r0".parse().unwrap()].into(), ..Arrival::default() })
 }
 
 fn ahead(group: &mut GroupStatus) {
@@ -103,9 +104,7 @@ fn commits_in_both_clusters_need_a_choice_for_either_destination() {
     let parts = [group(conflict)];
     for to in ["east", "west"] {
         let refused = decide(&request(to, None), &parts);
-        assert!(
-            matches!(&refused, Decision::Conflict(why) if why.contains("70 at west") && why.contains("60 at east"))
-        );
+        assert!(matches!(&refused, Decision::Refuse(why) if why.contains("70 at west") && why.contains("60 at east")));
         assert_eq!(decide(&request(to, Some("west")), &parts), overwritten());
     }
     assert_eq!(decide(&request("east", Some("east")), &parts), kept(10));
@@ -123,7 +122,7 @@ fn commits_of_the_two_clusters_also_conflict_if_different_routes_see_them() {
         (GroupStatus { home: Side::Target, ..group(ahead) }, true),
     ] {
         let decision = decide(&request("east", None), &[tested.clone(), other]);
-        assert_eq!(matches!(decision, Decision::Conflict(_)), has_conflict, "{decision:?}");
+        assert_eq!(matches!(decision, Decision::Refuse(_)), has_conflict, "{decision:?}");
     }
 }
 
@@ -183,4 +182,22 @@ fn only_topics_that_no_route_syncs_are_left_out() {
     let left_out =
         with_whole(&[first, second], |whole| common::plural::listed(whole.left_out(&"west".parse().unwrap())));
     assert_eq!(left_out, "local");
+}
+
+#[test]
+fn progress_is_taken_along_only_once_it_is_known_what_that_repeats() {
+    let with = |repeated_from_standby| [GroupStatus { repeated_from_standby, ..group(ahead) }];
+    assert_waits(&decide(&request("west", None), &with(None)), "not copied");
+    let decision = decide(&request("west", None), &with(Some(3)));
+    assert!(matches!(&decision, Decision::Ready(arrival) if arrival.repeated_max == 3), "{decision:?}");
+}
+
+#[test]
+fn an_offset_that_the_home_lacks_is_no_conflict_and_brings_no_reset_along() {
+    let mut parts = [GroupStatus { has_other_commits: true, has_conflict: true, ..group(|_| {}) }];
+    parts[0].standby_only.insert(Position::translated(0, 0).source);
+    assert_eq!(decide(&request("east", None), &parts), kept(0));
+    parts[0].has_conflict = false;
+    parts[0].positions[0].standing = Standing::SetBack;
+    assert!(matches!(decide(&request("west", None), &parts), Decision::Refuse(_)));
 }
