@@ -2,6 +2,7 @@
 //! overwrites the state there, so a wildcard does not suffice for that. Pure.
 
 use common::ids::TopicName;
+use common::streams::is_purged;
 
 const SCHEMA_REGISTRY: &str = "Schema Registry";
 const APICURIO: &str = "Apicurio Registry";
@@ -33,7 +34,7 @@ pub fn is_of_registry(topic: &TopicName) -> bool {
 
 /// Whether Kafka Streams regroups records through a topic with such a name, and purges them afterwards.
 pub fn is_repartition(topic: &TopicName) -> bool {
-    topic.as_str().ends_with("-repartition")
+    topic.as_str().ends_with("-repartition") || is_purged(topic.as_str())
 }
 
 fn is_of_connect(name: &str) -> bool {

@@ -104,6 +104,7 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
     let fleet = Fleet::start(1, 1);
     fleet.add_route("r", west, east, &["--include", "regrouped-.*", "--groups", group]);
     fleet.ok(&["route", "wait", "r"]);
+    fleet.ok(&["route", "switch", "r", "--rolling"]);
     let assert_healthy = |route: &str| {
         fleet.settle(route);
         fleet.wait_for_codes(&[]);
@@ -113,7 +114,9 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
     for (route, from, to, name) in [("r", west, east, "east"), ("r-back", east, west, "west")] {
         let admin = Admin::new(from.bootstrap());
         let producer = Producer::transactional(from.bootstrap(), group);
-        fleet.ok(&["route", "pause", route]);
+        for topic in [drained, behind] {
+            fleet.ok(&["topic", "pause", "--route", route, topic]);
+        }
         fleet.wait_for_table("they are released", TIMEOUT, |table| {
             let row = |topic: &str| table.rows.in_route(route, &(topic.to_owned(), 0));
             [drained, behind].into_iter().all(|topic| row(topic).is_some_and(|row| row.state == "paused"))
@@ -127,7 +130,9 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
             admin.commit(group, topic, 0, end - unread, "");
             admin.delete_records(topic, 0, end - unread);
         }
-        fleet.ok(&["route", "resume", route]);
+        for topic in [drained, behind] {
+            fleet.ok(&["topic", "resume", "--route", route, topic]);
+        }
         assert_healthy(route);
 
         let moved = fleet.cli(&["group", "move", group, "--route", route, "--to", name]);
@@ -148,11 +153,7 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
     }
     assert_healthy("r");
 
-    // The application reads on. After the end of a rolling switch, it purges the copies.
-    let at_west = Admin::new(west.bootstrap());
-    at_west.commit(group, behind, 0, at_west.offsets(behind, 0, false).1, "");
-    Producer::new(west.bootstrap()).send_all(behind, &records("last", 5));
-    fleet.ok(&["route", "switch", "r", "--rolling", "--topic", input]);
+    // After the end of the rolling switch, the application purges the copies.
     fleet.ok(&["route", "switch", "r"]);
     let at_east = Admin::new(east.bootstrap());
     let end = at_east.offsets(behind, 0, false).1;

@@ -4,6 +4,7 @@
 //! of the other cluster become source and target offsets, and back.
 
 use common::reason::Side;
+use common::streams::is_purged;
 
 use super::log::Log;
 use crate::translation::log_index::Unknown;
@@ -32,12 +33,14 @@ impl FlowTranslator<'_> {
         offset: Offset<S>,
     ) -> Result<Translation<T>, Unknown> {
         let is_forward = origin == from.side;
+        // Offsets that Kafka Streams has purged between two originals must not count as missing records.
+        let needs_next_original = !self.is_two_way || is_purged(to.name.topic.as_str());
         let request = TranslationRequest {
             source: from.name.clone(),
             source_offset: SourceOffset::new(offset.get()),
             target: to.name.clone(),
             target_start: TargetOffset::new(to.start.get()),
-            is_shared: if is_forward { self.is_shared } else { !self.is_two_way },
+            is_shared: if is_forward { self.is_shared } else { needs_next_original },
         };
         let tells_flows_apart = if is_forward { self.is_interleaved() } else { self.has_both_flows };
         let queue = self.translators.get_mut(origin, from.side);
