@@ -314,14 +314,11 @@ impl Judge {
         self.check_limits(0)?;
         let found = self.registry(side).schema(id, Some(&self.subject(side)))?;
         // In a named context, consumers of a topic without a subject must be given its name strategy.
-        if found.is_none()
-            && !self.registries.options.schema_context.is_empty()
-            && !self.detect_subject()?
-            && !(side == Side::Target && self.detect_other_topic(id)?)
-        {
-            return self.registry(side).schema(id, None);
+        if found.is_some() || self.registries.options.schema_context.is_empty() {
+            return Ok(found);
         }
-        Ok(found)
+        let needs_own_subject = self.detect_subject()? || side == Side::Target && self.detect_other_topic(id)?;
+        if needs_own_subject { Ok(None) } else { self.registry(side).schema(id, None) }
     }
 
     /// Whether the target has the id only in subjects of other topics, which no name strategy leads to. The consumers

@@ -95,6 +95,9 @@ fn rule_of(found: &RouteCheck) -> Rule {
     }
 }
 
+/// For a wait that may never end, as for a registry that is gone for good.
+pub const IF_IT_LASTS: &str = "if that lasts, see docs/switch.md#checks";
+
 /// Why the switch is refused. `None` if nothing stands in its way.
 pub fn refusal(checks: &[Check]) -> Option<String> {
     /// The list above the message has all.
@@ -115,6 +118,8 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
             "records can be lost or skipped"
         };
         texts.push(format!("to switch although {harm}, add --accept {}", names.join(",")));
+    } else if obstacles.iter().any(|check| check.risk.is_some()) {
+        texts.push(IF_IT_LASTS.to_owned());
     }
     (!texts.is_empty()).then(|| texts.join("; "))
 }

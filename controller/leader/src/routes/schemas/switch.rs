@@ -9,7 +9,7 @@ use common::route_options::Schemas;
 use kafka_core::schema_names::Contexts;
 use kafka_registry::{Report, Role};
 use model::condition::{Code, Condition, ConditionState};
-use model::switch::refusal_by;
+use model::switch::{IF_IT_LASTS, refusal_by};
 use model::table::{Risk, State, SwitchPlan};
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
@@ -163,8 +163,7 @@ pub async fn hand_over(
             notes.push(format!("{unwritable}: {error}"));
         }
         Some(Err(error)) => {
-            let accept = format!("to switch anyway, add --accept {}", Risk::MissingSchemas);
-            return Err(Obstacle::WaitingFor(format!("subjects are still in IMPORT mode: {error}; {accept}")));
+            return Err(Obstacle::WaitingFor(format!("subjects are still in IMPORT mode: {error}; {IF_IT_LASTS}")));
         }
         None => {
             let mut checks = checks(&report, mode, &plan.topics);

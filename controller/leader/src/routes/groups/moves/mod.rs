@@ -22,7 +22,7 @@ use common::ids::{ClusterName, RouteName, TopicName};
 use common::reason::Side;
 use model::table::{Risk, Rolling};
 
-use super::status::{GroupStatus, Position, Running, Standing};
+use super::status::{GroupStatus, Position, Standing};
 
 /// The syncs of one round do not begin at the same instant.
 const SYNC_SKEW: Duration = Duration::from_secs(1);

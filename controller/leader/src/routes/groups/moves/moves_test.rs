@@ -3,6 +3,7 @@ use std::time::Instant;
 use kafka_core::client::admin::GroupMember;
 
 use super::*;
+use crate::routes::groups::Running;
 
 fn request(to: &str, offsets_from: Option<&str>) -> Move {
     Move { offsets_from: offsets_from.map(|name| name.parse().unwrap()), ..Move::towards(to.parse().unwrap()) }
