@@ -37,7 +37,10 @@ mod tests {
 
     #[test]
     fn the_group_with_the_longest_id_owns_a_topic() {
-        assert_eq!(owner("a-b-sum-changelog", |_| true), Some("a-b"));
+        for (topic, expected) in [("a-b-sum-changelog", Some("a-b")), ("a-b-changelog", Some("a")), ("a-totals", None)]
+        {
+            assert_eq!(owner(topic, |_| true), expected, "{topic}");
+        }
         assert_eq!(owner("a-b-sum-changelog", |id| id == "a"), Some("a"));
     }
 

@@ -156,6 +156,16 @@ fn application(migration: &Migration) -> Option<Step> {
         .min_by_key(|(group, is_streams)| (group.exact_move() != ExactMove::Yes, *is_streams))?;
     let name = &group.name;
     if group.exact_move() != ExactMove::Yes {
+        // Such a group may be the last writer at the source, for which the wait would never end.
+        if let Some(other) =
+            movable_groups(migration).find(|other| other.is_running && other.exact_move() == ExactMove::No)
+        {
+            let text = format!(
+                "group {} cannot move exactly ({}), and group {name} may wait for it; to see what a move would do",
+                other.name, other.exact_move_reason
+            );
+            return Some((text, group_move_with("--dry-run", &other.name, route, target)));
+        }
         let text = format!("wait until group {name} can move exactly ({}); to check again", group.exact_move_reason);
         return Some((text, command!("replisome route describe {}", route)));
     }
@@ -333,6 +343,19 @@ mod tests {
         advises(&left, &facts, "moved without", "route switch r --topic app-a-changelog --topic app-b-repartition");
         left.topics.truncate(2);
         advises(&left, &facts, "stop the producers of _schemas", "route switch r");
+    }
+
+    #[test]
+    fn no_wait_is_advised_while_a_group_runs_that_will_never_be_exact() {
+        let mut left = migration(MigrationStage::Rolling, CopyDirection::Both);
+        left.groups[0].exact_move = ExactMove::No.to_string();
+        left.groups.push(RemainingGroup { exact_move: ExactMove::NotYet.to_string(), ..group("audit") });
+        advises(
+            &left,
+            &RouteFacts::default(),
+            "audit may wait for it",
+            "group move billing --route r --to east --dry-run",
+        );
     }
 
     #[test]

@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::by_side::BySide;
+use common::ids::ClusterName;
 use common::plural::listed;
 use common::states::{CopyDirection, ExactMove, WriteState};
-use leader::routes::groups::{GroupState, GroupStatus, Position, RereadReason};
+use leader::routes::groups::{GroupState, Move, Position, RereadReason, WholeGroup};
 use proto::v1;
 
 /// Where applications write a topic.
@@ -18,10 +20,14 @@ pub(super) enum Writers {
 
 type Obstacle = (ExactMove, String);
 
-/// `statuses` has the group in each route between the two clusters. `writers` is by the topics' names at its home.
-pub(super) fn predict(group: &mut v1::RemainingGroup, statuses: &[&GroupStatus], writers: &BTreeMap<String, Writers>) {
-    let positions = || statuses.iter().flat_map(|status| &status.positions);
-    let topics = BTreeSet::from_iter(positions().map(|position| position.source.topic.as_str()));
+/// For a move to the target. `writers` is by the topics' names at its home.
+pub(super) fn predict(
+    group: &mut v1::RemainingGroup,
+    whole: &WholeGroup<'_>,
+    clusters: BySide<&ClusterName>,
+    writers: &BTreeMap<String, Writers>,
+) {
+    let topics = BTreeSet::from_iter(whole.positions().map(|position| position.source.topic.as_str()));
     let written_by = |wanted: Writers| {
         let matching = topics.iter().filter(|topic| writers.get(**topic) == Some(&wanted));
         Vec::from_iter(matching.map(|topic| (*topic).to_owned()))
@@ -40,15 +46,19 @@ pub(super) fn predict(group: &mut v1::RemainingGroup, statuses: &[&GroupStatus],
     if !unwatched.is_empty() {
         obstacles.push((ExactMove::Unknown, format!("both clusters may have writers of {}", listed(&unwatched))));
     }
-    if statuses.is_empty() {
+    if whole.parts.is_empty() {
         obstacles.push((ExactMove::Unknown, "its offsets are not read".to_owned()));
     }
-    let mut uncopied = statuses.iter().flat_map(|status| &status.uncopied_topics);
-    if let Some(topic) = uncopied.find(|topic| !topics.contains(topic.as_str())) {
+    // Reading on ends the other risks.
+    if let Some(why) = whole.unaccepted_risk(&Move::towards(clusters.target.clone())) {
+        let skips_records = whole.positions().any(|position| position.preexisting_offsets > 0);
+        obstacles.push((if skips_records { ExactMove::No } else { ExactMove::NotYet }, why));
+    }
+    if let Some(topic) = whole.left_out(clusters.source).first() {
         obstacles.push((ExactMove::No, format!("no route copies its offsets in {topic}")));
     }
-    obstacles.extend(statuses.iter().filter_map(|status| in_state(&status.state)));
-    obstacles.extend(positions().filter_map(at_position));
+    obstacles.extend(whole.parts.iter().filter_map(|part| in_state(&part.group.state)));
+    obstacles.extend(whole.positions().filter_map(at_position));
 
     let worst = obstacles.into_iter().min_by_key(|(verdict, _)| *verdict);
     let (verdict, reason) = worst.unwrap_or((ExactMove::Yes, String::new()));
@@ -69,9 +79,6 @@ fn in_state(state: &GroupState) -> Option<Obstacle> {
 /// A position that is ahead of the copy is no obstacle, because a move waits for the copy.
 fn at_position(position: &Position) -> Option<Obstacle> {
     let topic = &position.source.topic;
-    if position.missing > 0 {
-        return Some((ExactMove::NotYet, format!("it must first read records of {topic} that only its home has")));
-    }
     match &position.reread_reason {
         Some(RereadReason::TwoWriters) => Some((
             ExactMove::NotYet,
@@ -129,7 +136,8 @@ mod tests {
     fn a_group_that_is_unread_or_refused_is_not_exact() {
         for (refusal, expected) in [("", ExactMove::Unknown), ("it is a share group", ExactMove::No)] {
             let mut group = v1::RemainingGroup { move_refusal: refusal.into(), ..Default::default() };
-            predict(&mut group, &[], &BTreeMap::new());
+            let clusters = BySide { source: "west", target: "east" }.map(|name| name.parse().unwrap());
+            predict(&mut group, &WholeGroup { parts: Vec::new() }, clusters.as_ref(), &BTreeMap::new());
             assert_eq!(group.exact_move(), expected);
         }
     }

@@ -3,15 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::by_side::BySide;
 use common::states::MigrationStage;
-use common::streams::is_internal_topic;
+use common::streams;
 use kafka_core::client::admin::GroupMember;
 use leader::base::errors::RequestError;
 use leader::clusters::probes::BRIEFLY;
+use leader::routes::groups::homes::Homes;
+use model::table::{Rejection, State};
 use proto::v1;
 
 use super::{View, exact_move};
-use crate::base::Server;
+use crate::base::{Server, parse};
 use crate::views::groups;
 
 /// Together, they keep a response at a few megabytes.
@@ -53,22 +56,26 @@ pub(super) async fn add(server: &Server, view: &mut View) -> Result<(), RequestE
     migration.groups = remaining.into_values().collect();
     migration.groups.sort_by_key(|group| !group.is_running);
     for topic in &mut migration.topics {
-        topic.streams_group = streams_group(&topic.topic, &all).unwrap_or_default().to_owned();
+        topic.streams_group = streams::owner(&topic.topic, |id| all.contains(id)).unwrap_or_default().to_owned();
     }
-    let are_read = view.syncs.iter().all(|sync| sync.is_complete() && sync.failure.is_none());
-    let syncs = if are_read { view.syncs.as_slice() } else { &[] };
-    for group in &mut migration.groups {
-        let statuses = Vec::from_iter(syncs.iter().filter_map(|sync| sync.group(&group.name)));
-        exact_move::predict(group, &statuses, &view.writers);
-    }
+    let leading = server.confirmed().await?;
+    predict_moves(&leading.handle.state(), view)?;
     view.migration.clients_unknown = add_clients(server, view).await.err().unwrap_or_default();
     Ok(())
 }
 
-/// Of the groups `a` and `a-b`, the second owns `a-b-sum-changelog`.
-fn streams_group<'a>(topic: &'a str, groups: &BTreeSet<String>) -> Option<&'a str> {
-    let mut prefixes = topic.rmatch_indices('-').map(|(end, _)| &topic[..end]);
-    prefixes.find(|prefix| groups.contains(*prefix) && is_internal_topic(prefix, topic))
+fn predict_moves(state: &State, view: &mut View) -> Result<(), RequestError> {
+    let are_read = view.syncs.values().all(|sync| sync.is_complete() && sync.failure.is_none());
+    if !are_read {
+        view.syncs.clear();
+    }
+    let route = parse::name(&view.migration.route)?;
+    let homes = Homes::of(state, &view.syncs, &route).ok_or(Rejection::UnknownRoute(route))?;
+    for group in &mut view.migration.groups {
+        let whole = homes.whole(&group.name);
+        exact_move::predict(group, &whole, BySide::from_fn(|side| homes.cluster(side)), &view.writers);
+    }
+    Ok(())
 }
 
 /// The error tells why some clients are missing.
@@ -110,14 +117,6 @@ fn set_clients(group: &mut v1::RemainingGroup, members: &[GroupMember]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_internal_topic_belongs_to_the_longest_application_id() {
-        let groups = BTreeSet::from(["a", "a-b"].map(str::to_owned));
-        for (topic, owner) in [("a-b-sum-changelog", Some("a-b")), ("a-b-changelog", Some("a")), ("a-totals", None)] {
-            assert_eq!(streams_group(topic, &groups), owner, "{topic}");
-        }
-    }
 
     #[test]
     fn clients_are_distinct_and_bounded() {

@@ -13,7 +13,7 @@ use common::states::MigrationStage;
 use leader::LeaderHandle;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
-use leader::routes::groups::SyncResult;
+use leader::routes::groups::homes::Syncs;
 use model::switch::next_step::{RouteFacts, next_step};
 use model::switch::rolling;
 use model::table::{Feature, HomeCause, Route, State};
@@ -45,7 +45,7 @@ struct View {
     /// The groups that a switch of the reverse route has left at the target. Some may be deleted by now.
     stayed_groups: BTreeSet<String>,
     /// Of all routes between the two clusters, because a group moves as a whole.
-    syncs: Vec<SyncResult>,
+    syncs: Syncs,
     writers: BTreeMap<String, Writers>,
 }
 
@@ -53,7 +53,7 @@ impl View {
     fn of(handle: &LeaderHandle, requested: &RouteName) -> Result<Option<Self>, RequestError> {
         let errors = handle.topic_errors();
         let observed = Observed::of(handle);
-        let mut syncs = handle.groups();
+        let syncs = handle.groups();
         let state = handle.state();
         let name = state.rolling_of(requested).map_or(requested, |(forward, _)| forward);
         let route = lookup::route(&state, name)?;
@@ -90,7 +90,7 @@ impl View {
         let source = lookup::cluster(&state, &route.settings.source)?;
         let target = &route.settings.target;
         let between = keepers(&state).filter(|name| connects(&state.routes()[*name], &source.name, target));
-        let syncs = between.map(|name| syncs.remove(name).unwrap_or_default()).collect();
+        let syncs = between.map(|name| (name.clone(), syncs.get(name).cloned().unwrap_or_default())).collect();
         let writers = topics.writers(&source.name, target);
         Ok(Some(Self { migration, facts, stage, source, group_routes, stayed_groups, syncs, writers }))
     }
