@@ -25,7 +25,13 @@ pub struct Member {
 impl SocketClient {
     /// Joins a group without members, and takes all partitions of the topic.
     pub fn join(&self, group: &str, topic: &str) -> Member {
-        let subscription = ConsumerProtocolSubscription::default().with_topics(vec![text(topic)]);
+        self.join_all(group, &[topic.to_owned()])
+    }
+
+    /// Like [`Self::join`], for several topics.
+    pub fn join_all(&self, group: &str, topics: &[String]) -> Member {
+        let subscription =
+            ConsumerProtocolSubscription::default().with_topics(topics.iter().map(|topic| text(topic)).collect());
         let protocol =
             JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(encode(&subscription));
         let request = JoinGroupRequest::default()
@@ -38,9 +44,10 @@ impl SocketClient {
         let joined = self.call(3, &request, |response| response.error_code);
         let member = Member { id: joined.member_id, generation: joined.generation_id };
 
-        let partitions =
-            TopicPartition::default().with_topic(text(topic)).with_partitions((0..self.partitions(topic)).collect());
-        let assignment = ConsumerProtocolAssignment::default().with_assigned_partitions(vec![partitions]);
+        let partitions = topics.iter().map(|topic| {
+            TopicPartition::default().with_topic(text(topic)).with_partitions((0..self.partitions(topic)).collect())
+        });
+        let assignment = ConsumerProtocolAssignment::default().with_assigned_partitions(partitions.collect());
         let own = SyncGroupRequestAssignment::default()
             .with_member_id(member.id.clone())
             .with_assignment(encode(&assignment));

@@ -346,12 +346,13 @@ impl Choice {
                 Redpanda,
                 EventHubs,
                 // The steps and remedies of these assume that only one site has producers.
-                CopySchemas,
-                CopyIntoContext,
                 LogAppendTime,
                 NoGroups,
                 CutTarget,
                 OpenTransaction,
+                // See `with_copied_schemas`.
+                CopySchemas,
+                CopyIntoContext,
             ],
             // The second topic could roll.
             TryUnsupported => &[DeletedTopic],
@@ -406,10 +407,22 @@ impl Choices {
                 uncovered.remove(&pair);
             }
             if seeds.contains(&seed) {
-                migrations.push(choices);
+                migrations.push(choices.with_copied_schemas());
             }
         }
         migrations
+    }
+
+    /// A block has too few rolling switches for chance to combine each end with `--schemas copy`. So every third one
+    /// without schemas gets that mode, outside the pairs.
+    fn with_copied_schemas(mut self) -> Self {
+        if self.has(Rolling)
+            && self.seed.is_multiple_of(3)
+            && let Some(choice) = self.all.iter_mut().find(|choice| **choice == NoSchemas)
+        {
+            *choice = if self.seed.is_multiple_of(9) { CopySchemas } else { CopyIntoContext };
+        }
+        self
     }
 
     pub fn has(&self, choice: Choice) -> bool {
@@ -535,7 +548,7 @@ mod tests {
     #[test]
     fn the_first_300_seeds_cover_each_feasible_pair() {
         let covered: BTreeSet<_> = Choices::of_seeds(0..300).iter().flat_map(Choices::pairs).collect();
-        assert_eq!(covered, feasible_pairs());
+        assert_eq!(feasible_pairs().difference(&covered).next(), None);
         assert_eq!(BTreeSet::from_iter(covered.iter().flatten()).len(), DIMENSIONS.concat().len());
         assert!(covered.contains(&[Aggregate, Identical]));
         // Both directions need provenance, which excludes groups.
@@ -547,6 +560,15 @@ mod tests {
         let wave = Choices::of_seeds(0..WAVE);
         for end in [Stay, Switch, SwitchBack, Failover] {
             assert!(wave.iter().any(|choices| choices.has(Rolling) && choices.has(end)), "{end:?}");
+        }
+    }
+
+    #[test]
+    fn the_first_100_seeds_end_a_rolling_switch_with_copied_schemas_in_each_way() {
+        let mut migrations = Choices::of_seeds(0..100);
+        migrations.retain(|choices| choices.has(Rolling) && choices.has_any(&[CopySchemas, CopyIntoContext]));
+        for end in [Stay, Switch, SwitchBack, Failover] {
+            assert!(migrations.iter().any(|choices| choices.has(end)), "{end:?}");
         }
     }
 

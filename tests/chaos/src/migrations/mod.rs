@@ -4,8 +4,8 @@
 //! ```text
 //!                                            ┌─> applications ─> model ─── harms ───┐
 //! seed ─> choices ─> steps ─> wave ─> migration                                     ├─> verdict ─> outcome
-//!          └ mistakes ┘                      └─> operator ─> commands ─── reports ──┘
-//!                                                   ^─────── remedies ───────┘
+//!          ├ mistakes ──┤                    └─> operator ─> commands ─── reports ──┘
+//!          └ variations ┘                           ^─────── remedies ───────┘
 //! ```
 
 mod applications;
@@ -30,6 +30,7 @@ mod steps;
 mod transcript;
 mod unavoidable;
 mod unsupported;
+mod variations;
 mod verdict;
 mod wave;
 
@@ -76,6 +77,7 @@ pub fn run(seeds: Range<u64>, fleets: u8) -> Result<Vec<Outcome>, String> {
         ));
     }
     let help = help + &run_cli(&["route", "switch", "--help"], &[]).stdout;
+    let help = help + &run_cli(&["group", "move", "--help"], &[]).stdout;
     let mut migrations = Choices::of_seeds(seeds);
     migrations.retain(|choices| {
         let lacking = choices.lacking_option(&help);

@@ -84,6 +84,8 @@ pub enum Consumer {
     Group,
     /// A group that also moves by itself.
     Mover,
+    /// A group that begins at east, and moves with the switches.
+    Newcomer,
     /// It keeps its offsets outside Kafka.
     External,
 }
@@ -141,6 +143,11 @@ pub struct Model {
 impl Model {
     pub fn harms(&self) -> &Harms {
         &self.harms
+    }
+
+    /// How many the producers have committed.
+    pub fn records(&self) -> usize {
+        self.journal.len()
     }
 
     pub fn on_write(&mut self, write: Write) {

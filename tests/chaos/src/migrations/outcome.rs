@@ -15,6 +15,7 @@ pub struct Outcome {
     pub seed: u64,
     choices: Vec<String>,
     mistakes: Vec<String>,
+    variations: Vec<String>,
     ending: Ending,
     /// The unavoidable harms, by cause.
     harms: BTreeMap<&'static str, BTreeSet<String>>,
@@ -61,6 +62,7 @@ impl Outcome {
             seed: choices.seed,
             choices: names,
             mistakes,
+            variations: choices.variations().iter().map(|variation| format!("{variation:?}")).collect(),
             ending,
             harms,
             remedies,
@@ -82,6 +84,7 @@ impl fmt::Display for Outcome {
         }
         writeln!(f, "=== migration {}: {}", self.seed, self.choices.join(" "))?;
         writeln!(f, "mistakes: [{}]", self.mistakes.join(", "))?;
+        writeln!(f, "variations: [{}]", self.variations.join(", "))?;
         for line in &self.transcript {
             writeln!(f, "  {line}")?;
         }
@@ -97,12 +100,13 @@ pub fn summary(migrations: &[Choices], outcomes: &[Outcome]) -> String {
         [Ending::Unharmed, Ending::HarmReported, Ending::Refused, Ending::Failed]
             .map(|ending| outcomes.iter().filter(|outcome| outcome.ending == ending).count());
     let covered: BTreeSet<_> = migrations.iter().flat_map(Choices::pairs).collect();
+    let feasible = feasible_pairs();
     let mut lines = vec![format!(
         "{} migrations: {unharmed} without harm, {reported} with unavoidable and reported harm, {refused} rightly \
          refused, {failed} failed; they cover {} of {} feasible pairs of choices",
         outcomes.len(),
-        covered.len(),
-        feasible_pairs().len()
+        covered.intersection(&feasible).count(),
+        feasible.len()
     )];
     lines.push("migrations with harm, by cause:".to_owned());
     for cause in BTreeSet::from_iter(outcomes.iter().flat_map(|outcome| outcome.harms.keys())) {
@@ -110,6 +114,7 @@ pub fn summary(migrations: &[Choices], outcomes: &[Outcome]) -> String {
         lines.push(format!("{:>5}  {cause}: {}", harmed.clone().count(), counted(harmed.flatten())));
     }
     lines.push(format!("mistakes: {}", counted(outcomes.iter().flat_map(|outcome| &outcome.mistakes))));
+    lines.push(format!("variations: {}", counted(outcomes.iter().flat_map(|outcome| &outcome.variations))));
     lines.push(format!("remedies followed: {}", counted(outcomes.iter().flat_map(|outcome| &outcome.remedies))));
     lines.push(format!("numbers compared: {}", outcomes.iter().map(|outcome| outcome.numbers).sum::<usize>()));
     lines.join("\n")

@@ -8,9 +8,10 @@ use super::choices::Choice::*;
 use super::choices::{COMPACTING, Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING, TWO_WRITERS};
 use super::mistakes::Mistake::{AddAgain, MisspeltTopic};
 use super::mistakes::{MATCHING_NO_TOPIC, REDEPLOYMENTS};
-use super::model::Consumer::{External, Group, Mover};
+use super::model::Consumer::{External, Group, Mover, Newcomer};
 use super::model::Harm::{self, *};
 use super::site::{Route, Site};
+use super::variations::{ONE_WAY_ROUTES, SECOND_ROUTES};
 
 /// A refusal, a note, a row of a plan, a check that is not `ok`, a problem or an event.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -63,11 +64,18 @@ const MEANINGS: &[Meaning] = &[
     failed("repeated-records", |choices, report| choices.has(Failback) && report.route == Route::MAIN.reverse()),
     // Applications that move one by one.
     failed("groups-stayed", |choices, report| {
-        choices.has(StayingGroup) && report.route == Route::MAIN && !report.text.contains(&choices.group(Group))
+        let can_stay = choices.has(StayingGroup) || choices.varies_any(ONE_WAY_ROUTES);
+        can_stay && report.route == Route::MAIN && !report.text.contains(&choices.group(Group))
+    }),
+    says("groups-stayed", "until its other topics are switched", |choices, report| {
+        choices.varies_any(SECOND_ROUTES) && !report.text.contains(&choices.group(Group))
     }),
     says("groups-diverged", "ahead at cluster east", |choices, _| choices.has(Drill)),
-    says("groups-repeat", "in different orders", |choices, _| choices.has(Rolling))
-        .may(&[Interleaved(Group), Interleaved(Mover)]),
+    says("groups-repeat", "in different orders", |choices, _| choices.has(Rolling)).may(&[
+        Interleaved(Group),
+        Interleaved(Mover),
+        Interleaved(Newcomer),
+    ]),
     failed("groups-held", has_early_producer).may(&[Interleaved(Group)]),
     failed("other-producer", has_early_producer).may_at_source(&[Lost]),
     // The offset stays before the stranded records of a rolling switch, which the consumer may have read before the failover.
@@ -189,6 +197,7 @@ const MEANINGS: &[Meaning] = &[
         choices.has(CopyIntoContext) && report.text.contains(&choices.other_topic(Site::West))
     }),
     failed("two-registries", |choices, _| choices.has(CheckSchemas)),
+    says("two-registries", "those of other topics", keeps_schema_ids),
     says(ANY_CODE, "producers send translated keys", |choices, _| choices.has_key_schemas()),
     says("schema-details", "is the latest at the source", has_several_schema_writers),
     says(ANY_CODE, "the reverse route gets --schemas translate", keeps_schema_ids),

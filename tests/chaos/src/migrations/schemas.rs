@@ -15,7 +15,7 @@ use super::choices::Choice::*;
 use super::choices::{Choices, WAVE};
 use super::model::Record;
 use super::registry_rules::{RegistryRule, SubjectRule};
-use super::site::Site;
+use super::site::{Route, Site};
 
 /// No registry has this id, so a record with it must arrive unchanged.
 pub const UNKNOWN_ID: i32 = 7;
@@ -28,6 +28,9 @@ const RESERVED_ID_MAX: i32 = IDS_PER_MIGRATION * (WAVE as i32 + 1);
 const FOLLOWER_LAG: Duration = Duration::from_millis(50);
 /// The subjects of a wave need several pages.
 const LIST_LENGTH_MAX: usize = 17;
+const OPERATION_NOT_PERMITTED: u16 = 42205;
+const COPY_TIMEOUT: Duration = Duration::from_secs(120);
+const COPY_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub type Registries = [FakeRegistry; 3];
 
@@ -102,6 +105,22 @@ impl<'a> Serializers<'a> {
         let done = format!("{name} as id {id} at {site}");
         self.value_schemas.insert(origin, Schema { name, id });
         done
+    }
+
+    /// In a rolling switch with `copy`, the target must refuse a new schema, and get it from the source without a record.
+    pub fn evolve_at_source(&mut self, route: Route) -> String {
+        let target = self.registry(route.target);
+        let subject = self.choices.value_subject(route.target);
+        let schema = json!({"schema": avro(&format!("Early{}", self.choices.seed))});
+        let response = target.register_as_producer(&subject, &schema);
+        assert_eq!(response, Err(OPERATION_NOT_PERMITTED), "the registry at {} must be locked", route.target);
+        let done = self.evolve(Site::West, route.source);
+        let id = self.value_schemas[&Site::West].id;
+        wait::until("the target's registry has the new schema", COPY_TIMEOUT, || {
+            wait::pass(COPY_POLL_INTERVAL);
+            target.schema_as_consumer(&subject, id).ok()
+        });
+        format!("register {done}, and wait until {} has it", route.target)
     }
 
     /// The bytes of the key and of the value.

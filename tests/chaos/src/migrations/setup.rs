@@ -13,6 +13,8 @@ use super::model::Consumer;
 use super::schemas::UNKNOWN_ID;
 use super::site::Site::{East, North, West};
 use super::site::{Route, Site};
+use super::variations::TOPICS_AT_TARGET;
+use super::variations::Variation::MoveWithoutRoute;
 
 pub type Setting = (&'static str, &'static str);
 
@@ -31,6 +33,15 @@ pub const LARGE_RECORD_BYTES: usize = 70_000;
 /// What a topic at east needs to be like one at the other sites.
 const WEST_DEFAULTS: [Setting; 2] = [("retention.ms", "-1"), ("max.message.bytes", "1048588")];
 pub const POOL: &str = "migrations";
+
+/// A topic that a variation adds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum SideTopic {
+    /// Only the second route copies it.
+    Payments,
+    /// It begins at east. Only the patterns of the main route match it.
+    DeadLetters,
+}
 
 impl Choices {
     /// The beginning of each name. No name of another migration contains it.
@@ -52,6 +63,13 @@ impl Choices {
         self.topic(site).replace(self.base_name(), "audit")
     }
 
+    pub fn side_topic(&self, topic: SideTopic, site: Site) -> String {
+        match topic {
+            SideTopic::Payments => format!("shop-{}payments", self.prefix()),
+            SideTopic::DeadLetters => self.topic(site).replace(self.base_name(), "dead-letters"),
+        }
+    }
+
     pub fn value_subject(&self, site: Site) -> String {
         if self.has(OtherSubject) { self.prefix() + "shared-value" } else { self.topic(site) + "-value" }
     }
@@ -62,7 +80,12 @@ impl Choices {
     }
 
     pub fn group(&self, consumer: Consumer) -> String {
-        self.prefix() + if consumer == Consumer::Mover { "search" } else { "billing" }
+        let name = match consumer {
+            Consumer::Mover => "search",
+            Consumer::Newcomer => "fraud",
+            Consumer::Group | Consumer::External => "billing",
+        };
+        self.prefix() + name
     }
 
     /// The group of an earlier replicator, which has copied nothing.
@@ -82,6 +105,16 @@ impl Choices {
     /// The route that gets the second topic of the main route.
     pub fn split_route_name(&self) -> String {
         self.prefix() + "split"
+    }
+
+    /// The route of `SideTopic::Payments` in this direction.
+    pub fn second_route_name(&self, route: Route) -> String {
+        self.route_name(route) + "-payments"
+    }
+
+    pub fn second_route_flags(&self) -> String {
+        let topic = self.side_topic(SideTopic::Payments, West);
+        format!("--source west --target east --pool {POOL} --include {topic} {}", self.groups_flag())
     }
 
     /// The first routes, in the order in which records pass them.
@@ -204,6 +237,9 @@ impl Choices {
         ];
         if route != Route::MAIN {
             flags.push(format!("--exclude {}", self.other_topic(source)));
+            if self.varies_any(TOPICS_AT_TARGET) {
+                flags.push(format!("--exclude {}", self.side_topic(SideTopic::DeadLetters, source)));
+            }
         }
         if self.topic(source) != self.topic(target) {
             flags.push(format!("--rename {}", self.topic(target).replace(self.base_name(), "{1}")));
@@ -261,12 +297,16 @@ impl Choices {
         flags
     }
 
-    /// An option of this migration that the help of `route add` and `route switch` lacks, as in an earlier release.
+    /// An option of this migration that the help of its commands lacks, as in an earlier release.
     pub fn lacking_option(&self, help: &str) -> Option<String> {
         let mut flags = self.route_flags(Route::MAIN).join(" ");
         // A release without it also lacks `group move`.
         if !self.has(OneGroup) || !self.has(OneWriter) {
             flags += " --rolling";
+        }
+        // A release without it also needs `--route`.
+        if self.varies(MoveWithoutRoute) {
+            flags += " --exact";
         }
         flags.split(' ').find(|word| word.starts_with("--") && !help.contains(word)).map(str::to_owned)
     }

@@ -5,7 +5,7 @@
 
 use super::choices::Choice::{self, *};
 use super::choices::{COMPACTED, COMPACTING, Choices, FAILOVERS, PURGES, SHIFTING, TWO_WRITERS};
-use super::model::Consumer::{External, Group, Mover};
+use super::model::Consumer::{External, Group, Mover, Newcomer};
 use super::model::Harm::{self, *};
 use super::remedies::{EAST_IN_USE, EAST_MIXED, KEEPING_PURGED};
 
@@ -31,7 +31,7 @@ const UNAVOIDABLE: &[Row] = &[
     (
         "two sites have their records in different orders",
         &[TWO_WRITERS],
-        &[Interleaved(Group), Interleaved(Mover), Interleaved(External)],
+        &[Interleaved(Group), Interleaved(Mover), Interleaved(Newcomer), Interleaved(External)],
     ),
     ("a producer starts at the target before the reverse route", &[&[EarlyProducer]], &[Lost]),
     // A lost site.

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use replisome_tests::random::Random;
 use replisome_tests::wait;
 
 use super::Applications;
 use crate::migrations::choices::Choice;
-use crate::migrations::model::Consumer::{self, External, Group, Mover};
+use crate::migrations::model::Consumer::{self, External, Group, Mover, Newcomer};
 use crate::migrations::model::{Harm, Offsets, Record, RecordId};
 use crate::migrations::site::Site::{East, North, West};
 use crate::migrations::site::{Route, Site};
 
-const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
-const SYNC_POLL_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const SYNC_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many records of each partition a reset replays.
 const REPLAYED: usize = 2;
 
@@ -23,6 +24,34 @@ pub enum Until<'a> {
     End,
     /// It reads nothing in other partitions.
     Offsets(&'a Offsets),
+}
+
+impl Until<'_> {
+    /// Advances the offsets in a log with these start offsets. Returns the records that they pass.
+    pub(super) fn advance(
+        self,
+        offsets: &mut Offsets,
+        starts: Offsets,
+        log: &[Record],
+        random: &mut Random,
+    ) -> Vec<RecordId> {
+        let mut ids = Vec::new();
+        for (partition, start) in starts {
+            let next = offsets.entry(partition).or_default();
+            *next = start.max(*next);
+            let unread =
+                Vec::from_iter(log.iter().filter(|record| record.partition == partition && record.offset >= *next));
+            let after = |records: &[&Record]| records.last().map(|record| record.offset + 1);
+            let end = match self {
+                Self::Random => after(&unread[..random.below(unread.len() as u64 + 1) as usize]),
+                Self::End => after(&unread),
+                Self::Offsets(ends) => ends.get(&partition).copied(),
+            };
+            *next = end.unwrap_or(0).max(*next);
+            ids.extend(unread.iter().filter(|record| record.offset < *next).map(|record| record.id));
+        }
+        ids
+    }
 }
 
 impl Applications<'_> {
@@ -44,32 +73,23 @@ impl Applications<'_> {
     pub fn consume(&mut self, consumer: Consumer, site: Site, until: Until<'_>) -> usize {
         let log = self.read(site);
         let topic = self.choices.topic(site);
+        let side_topics = self.side_topics_of(consumer).into_iter().map(|topic| self.choices.side_topic(topic, site));
+        let subscription = Vec::from_iter(side_topics.chain([topic.clone()]));
         let client = &self.clients[site as usize];
         let offsets = self.consumers.entry((consumer, site)).or_default();
-        let mut total = 0;
-        for (partition, start) in client.start_offsets(&topic) {
-            let next = offsets.entry(partition).or_default();
-            *next = start.max(*next);
-            let unread =
-                Vec::from_iter(log.iter().filter(|record| record.partition == partition && record.offset >= *next));
-            let after = |records: &[&Record]| records.last().map(|record| record.offset + 1);
-            let end = match until {
-                Until::Random => after(&unread[..self.random.below(unread.len() as u64 + 1) as usize]),
-                Until::End => after(&unread),
-                Until::Offsets(ends) => ends.get(&partition).copied(),
-            };
-            *next = end.unwrap_or(0).max(*next);
-            for record in unread.iter().filter(|record| record.offset < *next) {
-                self.model.on_consumed(consumer, record.id);
-                total += 1;
-            }
+        let ids = until.advance(offsets, client.start_offsets(&topic), &log, &mut self.random);
+        for id in &ids {
+            self.model.on_consumed(consumer, *id);
         }
         if consumer != External {
             let group = self.choices.group(consumer);
-            let member = self.members.entry((consumer, site)).or_insert_with(|| client.join(&group, &topic));
+            let member = self.members.entry((consumer, site)).or_insert_with(|| client.join_all(&group, &subscription));
             client.commit_in(&group, Some(&*member), &topic, offsets);
         }
-        total
+        if !matches!(until, Until::Offsets(_)) {
+            self.consume_side_topics(consumer, site, until);
+        }
+        ids.len()
     }
 
     pub fn position(&self, consumer: Consumer, site: Site) -> String {
@@ -79,6 +99,10 @@ impl Applications<'_> {
     /// The offsets of the consumer that keeps them outside Kafka, if it runs at this site.
     pub fn external_offsets(&self, site: Site) -> Option<Offsets> {
         self.consumers.get(&(External, site)).cloned()
+    }
+
+    pub fn is_running(&self, group: Consumer, site: Site) -> bool {
+        self.members.contains_key(&(group, site))
     }
 
     pub fn stop(&mut self, consumer: Consumer) {
@@ -91,7 +115,7 @@ impl Applications<'_> {
 
     /// The groups that a switch of this route takes along.
     pub fn leaving_groups(&self, route: Route) -> Vec<Consumer> {
-        let mut groups = if self.is_mover_staying { vec![Group] } else { vec![Group, Mover] };
+        let mut groups = if self.is_mover_staying { vec![Group, Newcomer] } else { vec![Group, Mover, Newcomer] };
         groups.retain(|group| self.consumers.contains_key(&(*group, route.source)));
         groups
     }
@@ -101,7 +125,7 @@ impl Applications<'_> {
         self.stop(group);
         if group == Mover {
             self.is_mover_staying = false;
-        } else {
+        } else if group == Group {
             self.is_group_resting = false;
         }
         self.move_consumer(group, site, self.committed(group, site))
@@ -129,7 +153,23 @@ impl Applications<'_> {
         let origins = self.choices.origins();
         let origins = if consumer == Group { origins } else { &origins[..1] };
         let log = self.read(site);
-        self.model.check_consumer(consumer, origins, site, &self.consumers[&(consumer, site)], &log)
+        let mut harms = self.model.check_consumer(consumer, origins, site, &self.consumers[&(consumer, site)], &log);
+        harms.extend(self.check_side_consumer(consumer, site));
+        harms
+    }
+
+    pub(super) fn rest_mover(&mut self) -> String {
+        self.stop(Mover);
+        self.is_mover_staying = true;
+        "let Mover rest during the switch".to_owned()
+    }
+
+    /// Whatever was synced meanwhile, it must continue where it has stopped at this site.
+    pub(super) fn restart_mover(&mut self, site: Site) -> String {
+        let done = self.move_group(Mover, site);
+        let harms = self.check_consumer(Mover, site);
+        assert!(harms.is_empty(), "the switch has changed the offsets of a resting group: {done}: {harms:?}");
+        done
     }
 
     /// The group must have read all records.

@@ -2,6 +2,7 @@
 //! never use Replisome.
 
 mod consumers;
+mod side_topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -16,7 +17,9 @@ use super::client::{self, Transaction};
 use super::filter;
 use super::model::{Consumer, Harm, Model, Offsets, Quantity, Record, RecordId, Topic, Write};
 use super::schemas::{Registries, Serializers};
-use super::setup::{COMPACTION, LARGE_RECORD_BYTES, OLD_RECORD_AGE_MS, PARTITIONS, SHORT_RETENTION, Setting};
+use super::setup::{
+    COMPACTION, LARGE_RECORD_BYTES, OLD_RECORD_AGE_MS, PARTITIONS, SHORT_RETENTION, Setting, SideTopic,
+};
 use super::site::{Route, Site};
 use super::steps::Action;
 
@@ -37,8 +40,9 @@ const OVERWRITES: usize = 300;
 
 pub struct Applications<'a> {
     pub model: Model,
-    /// Whether the second group keeps running at the source of a switch.
-    pub is_mover_staying: bool,
+    /// Whether the second group stays at the source of a switch.
+    is_mover_staying: bool,
+    side_models: BTreeMap<SideTopic, Model>,
     choices: &'a Choices,
     clients: [SocketClient; 3],
     serializers: Serializers<'a>,
@@ -77,6 +81,7 @@ impl<'a> Applications<'a> {
         Self {
             model: Model::default(),
             is_mover_staying: false,
+            side_models: BTreeMap::new(),
             choices,
             clients: brokers.map(client::connect),
             serializers: Serializers::new(choices, registries),
@@ -96,6 +101,7 @@ impl<'a> Applications<'a> {
         match action {
             Action::CreateTopic { site, partitions } => self.create_topic(site, partitions),
             Action::CreateOtherTopic(site) => self.create_other_topic(site),
+            Action::CreateSideTopic(topic, site) => self.create_side_topic(topic, site),
             Action::DeleteOtherTopic => {
                 let topic = self.choices.other_topic(Site::West);
                 self.client(Site::West).delete_topic(&topic);
@@ -112,6 +118,7 @@ impl<'a> Applications<'a> {
             }
             Action::CommitTransaction => self.commit_transaction(),
             Action::EvolveSchema => self.evolve_schemas(),
+            Action::EvolveAtSource(route) => self.serializers.evolve_at_source(route),
             Action::Overwrite => {
                 format!(
                     "produce {} with one key",
@@ -138,6 +145,8 @@ impl<'a> Applications<'a> {
                 self.is_mover_staying = true;
                 "keep Mover running during the switch".to_owned()
             }
+            Action::RestMover => self.rest_mover(),
+            Action::RestartMover(site) => self.restart_mover(site),
             Action::ResetMover => self.reset_mover(),
             Action::DeleteMover => self.delete_mover(),
             Action::Drill => self.drill(),
@@ -353,6 +362,7 @@ impl<'a> Applications<'a> {
 
     /// Of the eight keys of one call, the next one replaces two, and deletes two if the topic is compacted.
     fn produce(&mut self, age_ms: i64) -> String {
+        self.produce_side_topics();
         let first = self.next_key;
         self.next_key += 6;
         let mut updates = Vec::from_iter((first..first + 8).map(Update::Put));

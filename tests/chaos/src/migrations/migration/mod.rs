@@ -105,8 +105,9 @@ impl<'a> Migration<'a> {
 
     pub fn into_outcome(mut self) -> Outcome {
         // The wave can delete only groups without members.
-        self.applications.stop(Consumer::Group);
-        self.applications.stop(Consumer::Mover);
+        for group in [Consumer::Group, Consumer::Mover, Consumer::Newcomer] {
+            self.applications.stop(group);
+        }
         let harms = self.applications.model.harms();
         let failures = self.verdict.into_failures(self.choices, harms);
         let ending = if !failures.is_empty() {
@@ -145,6 +146,14 @@ impl<'a> Migration<'a> {
             }
             Step::Careless(step) => self.take_careless(step)?,
             Step::Add(route) => self.add(route)?,
+            Step::AddSecondRoute => {
+                let notes = self.operator.add_second_route()?;
+                self.on_reports(notes);
+            }
+            Step::AddDeadLetters => {
+                let notes = self.operator.add_dead_letters()?;
+                self.on_reports(notes);
+            }
             Step::Remove(route) => self.operator.change("remove", route)?,
             Step::Pause(route) => self.operator.pause(route)?,
             Step::Resume(route) => self.operator.change("resume", route)?,
@@ -164,7 +173,8 @@ impl<'a> Migration<'a> {
                 }
             }
             Step::Switch(route, mode) => self.switch(route, mode)?,
-            Step::MoveGroup(site) => self.move_group(site)?,
+            Step::MoveGroup(group, site) => self.move_group(group, site)?,
+            Step::MoveGroupTooEarly => self.move_group_too_early()?,
             Step::TryUnsupported => self.try_unsupported()?,
             Step::Recover => self.recover()?,
             Step::CheckMove(site) => {
@@ -391,6 +401,9 @@ impl<'a> Migration<'a> {
         }
         if self.unfed.is_empty() && self.choices.makes_any(WITH_SECOND_TOPIC) {
             self.applications.check_second_topic()?;
+        }
+        if self.unfed.is_empty() {
+            self.applications.check_side_topics();
         }
         let started = Instant::now();
         loop {

@@ -3,12 +3,14 @@
 use super::Migration;
 use crate::migrations::applications::Until;
 use crate::migrations::choices::{COMPACTING, Choice};
-use crate::migrations::model::Consumer::Mover;
+use crate::migrations::model::Consumer::{self, Mover};
 use crate::migrations::model::Offsets;
 use crate::migrations::operator::Result;
 use crate::migrations::reports::Report;
 use crate::migrations::site::{Route, Site};
 use crate::migrations::steps::Mode;
+use crate::migrations::variations::ONE_WAY_ROUTES;
+use crate::migrations::variations::Variation::SwitchedSecondRoute;
 use crate::migrations::{remedies, unsupported};
 
 impl Migration<'_> {
@@ -19,22 +21,28 @@ impl Migration<'_> {
                 self.applications.stop(group);
             }
         }
-        let checks = match self.operator.switch(route, mode)? {
+        let mut checks = match self.operator.switch(route, mode)? {
             Some(checks) => checks,
             None => {
                 self.read_past_recovered(route)?;
                 self.operator.switch(route, mode)?.ok_or("the switch stops although the groups have read on")?
             }
         };
+        if self.choices.varies(SwitchedSecondRoute) {
+            checks.extend(self.operator.switch_second_route(route, mode)?);
+        }
         if is_planned {
             self.applications.model.on_copied(route);
+            self.applications.check_switched_side_topics(route);
         }
         self.on_reports(checks.clone());
         self.note_route(route.reverse());
         if mode == Mode::Rolling {
             return Ok(());
         }
-        if self.applications.is_mover_staying && checks.iter().all(|check| check.code != "groups-stayed") {
+        let has_stayed = is_planned && self.applications.is_running(Mover, route.source);
+        let has_topic_there = self.choices.varies_any(ONE_WAY_ROUTES);
+        if has_stayed && !has_topic_there && checks.iter().all(|check| check.code != "groups-stayed") {
             self.verdict.fail("the switch does not name the group that still runs at its source".to_owned());
         }
         if self.follow_remedies(&checks, remedies::after_switch)? && is_planned {
@@ -79,16 +87,26 @@ impl Migration<'_> {
         Ok(())
     }
 
-    pub(super) fn move_group(&mut self, site: Site) -> Result<()> {
-        self.applications.stop(Mover);
-        let repeated_max = self.operator.move_group(&self.choices.group(Mover), site)?;
-        let done = self.applications.move_group(Mover, site);
-        self.comment(&format!("{done}, and is said to repeat at most {repeated_max} records"));
-        let harms = self.applications.check_consumer(Mover, site);
+    /// Compares what the command says with the records that the group then gets, in all its topics.
+    pub(super) fn move_group(&mut self, group: Consumer, site: Site) -> Result<()> {
+        self.applications.stop(group);
+        let (state, repeated_max) = self.operator.move_group(group, site)?;
+        let done = self.applications.move_group(group, site);
+        self.comment(&format!("{state}: {done}, and is said to repeat at most {repeated_max} records"));
+        let harms = self.applications.check_consumer(group, site);
         self.verdict.on_group_move(self.choices, site, repeated_max, &harms);
         self.operator.transcript.numbers += 1;
-        self.applications.consume(Mover, site, Until::Random);
-        self.comment(&format!("consume: {}", self.applications.position(Mover, site)));
+        self.applications.consume(group, site, Until::Random);
+        self.comment(&format!("consume: {}", self.applications.position(group, site)));
+        Ok(())
+    }
+
+    pub(super) fn move_group_too_early(&mut self) -> Result<()> {
+        self.applications.stop(Mover);
+        if self.operator.try_exact_move(Mover, Site::East)? {
+            self.verdict
+                .fail("a move is said to be exact, although it leaves the offsets of a topic behind".to_owned());
+        }
         Ok(())
     }
 

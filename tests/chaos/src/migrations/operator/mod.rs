@@ -9,14 +9,16 @@ use replisome_tests::fleet::{Cli, Output, items, words};
 use replisome_tests::wait;
 use serde_json::Value;
 
-use super::choices::Choices;
+use super::choices::{Choice, Choices};
 use super::mistakes::Mistake;
-use super::model::Offsets;
+use super::model::{Consumer, Offsets};
 use super::reports::Report;
 use super::sentences;
+use super::setup::SideTopic;
 use super::site::{Route, Site};
 use super::steps::Mode;
 use super::transcript::Transcript;
+use super::variations::Variation::MoveWithoutRoute;
 
 /// For anything that a healthy fleet does, on an overloaded machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
@@ -86,6 +88,23 @@ impl Operator<'_> {
             return Ok((false, vec![Report::new(route, "refusal", output.stderr.trim())]));
         }
         Ok((true, notes(route, &output)))
+    }
+
+    /// Returns the notes, when the route has copied all records.
+    pub fn add_second_route(&mut self) -> Result<Vec<Report>> {
+        let name = self.choices.second_route_name(Route::MAIN);
+        let output = self.run(&format!("route add {name} {}", self.choices.second_route_flags()), &[])?;
+        self.run(&format!("route wait {name}"), &[])?;
+        Ok(notes(Route::MAIN, &output))
+    }
+
+    /// Returns the notes.
+    pub fn add_dead_letters(&mut self) -> Result<Vec<Report>> {
+        let route = Route::MAIN.reverse();
+        let [topic, copy] =
+            [route.source, route.target].map(|site| self.choices.side_topic(SideTopic::DeadLetters, site));
+        let output = self.run(&format!("topic add --route {} {topic} --target {copy}", self.name(route)), &[])?;
+        Ok(notes(route, &output))
     }
 
     /// Runs a command of a remedy, and returns its notes.
@@ -160,16 +179,20 @@ impl Operator<'_> {
     /// Switches, and accepts each risk that a refusal names. Returns the checks that are not `ok`, or `None` if groups
     /// must first read on.
     pub fn switch(&mut self, route: Route, mode: Mode) -> Result<Option<Vec<Report>>> {
-        let [name, back] = [route, route.reverse()].map(|route| self.name(route));
-        let mut command = match mode {
-            Mode::Planned => format!("route switch {name} --back {back} --wait {TIMEOUT:?}"),
-            Mode::Now => format!("route switch {name} --back {back} --now"),
-            Mode::Rolling => format!("route switch {name} --back {back} --rolling --wait {TIMEOUT:?}"),
-            Mode::Cancel => format!("route switch {back} --cancel --wait {TIMEOUT:?}"),
-        };
+        let mut command = switch_command(&self.name(route), &self.name(route.reverse()), mode);
         if self.choices.makes(Mistake::PruneAfterTopicSwitch) {
             command += &format!(" --topic {}", self.choices.topic(route.source));
         }
+        self.run_switch(command, route, mode)
+    }
+
+    pub fn switch_second_route(&mut self, route: Route, mode: Mode) -> Result<Vec<Report>> {
+        let [name, back] = [route, route.reverse()].map(|route| self.choices.second_route_name(route));
+        let checks = self.run_switch(switch_command(&name, &back, mode), route, mode)?;
+        checks.ok_or_else(|| format!("the switch of {name} stops for repeated records"))
+    }
+
+    fn run_switch(&mut self, mut command: String, route: Route, mode: Mode) -> Result<Option<Vec<Report>>> {
         let mut refusal = None;
         let switched = loop {
             let output = self.run(&command, &[CONFLICT])?;
@@ -192,16 +215,37 @@ impl Operator<'_> {
         Ok(Some(findings(route, checks, mode == Mode::Now)))
     }
 
-    /// Returns how many records the group is said to repeat at most. It names the main route, also if that is switched.
-    pub fn move_group(&mut self, group: &str, site: Site) -> Result<usize> {
-        let command = format!("group move {group} --route {} --to {site}", self.name(Route::MAIN));
-        let output = self.run(&command, &[])?;
+    /// Returns the state, and how many records the group is said to repeat at most. "Already" promises none.
+    pub fn move_group(&mut self, group: Consumer, site: Site) -> Result<(String, usize)> {
+        let output = self.run(&self.move_command(group, site), &[])?;
         let rows = output.json();
         let row = &rows[0];
-        match row["repeated_records_max"].as_u64() {
-            Some(records) if row["state"] == "moved" && row["exact"] == (records == 0) => Ok(records as usize),
-            _ => Err(format!("the group has not moved with translated offsets:\n{output}")),
+        let state = text(&row["state"]);
+        let repeated_max = match (state, row["repeated_records_max"].as_u64()) {
+            ("moved", Some(records)) if row["exact"] == (records == 0) => records as usize,
+            ("unchanged", _) => 0,
+            // It keeps the offsets with which it has begun.
+            ("moved", None) if group == Consumer::Newcomer && site == Site::East => 0,
+            _ => return Err(format!("the group has not moved with translated offsets:\n{output}")),
+        };
+        Ok((state.to_owned(), repeated_max))
+    }
+
+    /// Returns whether the group has moved, and its offsets are said to be exact.
+    pub fn try_exact_move(&mut self, group: Consumer, site: Site) -> Result<bool> {
+        let output = self.run(&self.move_command(group, site), &[CONFLICT])?;
+        Ok(output.code == 0 && output.json()[0]["exact"] == true)
+    }
+
+    /// It can name the main route, also if that is switched.
+    fn move_command(&self, group: Consumer, site: Site) -> String {
+        let mut command = format!("group move {} --to {site}", self.choices.group(group));
+        if !self.choices.varies(MoveWithoutRoute) {
+            command += &format!(" --route {}", self.name(Route::MAIN));
+        } else if !self.choices.has(Choice::Rolling) {
+            command += " --exact";
         }
+        command
     }
 
     /// Runs a command that must be refused, and returns its message.
@@ -348,6 +392,15 @@ impl Operator<'_> {
         let cli = Cli { limit: 3 * TIMEOUT, environment: &[] };
         let output = cli.run(&words(&line)).map_err(|unfinished| unfinished.to_string())?;
         if output.code == 0 || other_codes.contains(&output.code) { Ok(output) } else { Err(output.to_string()) }
+    }
+}
+
+fn switch_command(name: &str, back: &str, mode: Mode) -> String {
+    match mode {
+        Mode::Planned => format!("route switch {name} --back {back} --wait {TIMEOUT:?}"),
+        Mode::Now => format!("route switch {name} --back {back} --now"),
+        Mode::Rolling => format!("route switch {name} --back {back} --rolling --wait {TIMEOUT:?}"),
+        Mode::Cancel => format!("route switch {back} --cancel --wait {TIMEOUT:?}"),
     }
 }
 

@@ -13,9 +13,11 @@ use super::choices::Choice::*;
 use super::choices::{COMPACTING, Choices, FAILOVERS, WAVE};
 use super::mistakes::{Mistake, WITH_SECOND_TOPIC};
 use super::model::Consumer;
-use super::setup::PARTITIONS;
+use super::setup::{PARTITIONS, SideTopic};
 use super::site::Site::{East, North, West};
 use super::site::{Route, Site};
+use super::variations::ONE_WAY_ROUTES;
+use super::variations::Variation::RestingJob;
 
 pub use careless::Careless;
 
@@ -26,6 +28,10 @@ pub enum Step {
     Careless(Careless),
     /// Follows the remedies of the plan, and adds the route.
     Add(Route),
+    /// Also waits until it has copied all records.
+    AddSecondRoute,
+    /// With `--rename`, the reverse route does not find a topic that begins at east. The operator adds it.
+    AddDeadLetters,
     Remove(Route),
     Pause(Route),
     Resume(Route),
@@ -44,8 +50,10 @@ pub enum Step {
     RehearseTooEarly,
     /// Switches the route, accepts the risks that it names, and moves the applications.
     Switch(Route, Mode),
-    /// Stops the second group, moves it to this site, and starts it there.
-    MoveGroup(Site),
+    /// Stops a group, moves it to this site, and starts it there. It may be there already.
+    MoveGroup(Consumer, Site),
+    /// Stops the second group, and moves it to east although no route copies one of its topics. That is not exact.
+    MoveGroupTooEarly,
     /// `status` must name the group of the drill. Follows its remedy.
     UndoDrill,
     /// Runs the commands that must be refused.
@@ -77,6 +85,7 @@ pub enum Action {
         partitions: i32,
     },
     CreateOtherTopic(Site),
+    CreateSideTopic(SideTopic, Site),
     DeleteOtherTopic,
     /// Each producer writes some new and some known keys, and deletes some keys of a compacted topic.
     Produce {
@@ -88,6 +97,8 @@ pub enum Action {
     CommitTransaction,
     /// Each producer registers a new schema at its site, and uses it from then on.
     EvolveSchema,
+    /// The same for the producers at both sites of a rolling switch, with the registry of its source.
+    EvolveAtSource(Route),
     /// Each producer writes one key very often.
     Overwrite,
     /// The application of west gets a second producer.
@@ -103,6 +114,10 @@ pub enum Action {
     /// One consumer reads all records.
     CatchUp(Consumer, Site),
     KeepMoverRunning,
+    /// It stops, and does not move with the next switch.
+    RestMover,
+    /// It starts again at its committed offsets.
+    RestartMover(Site),
     /// For this and the next three, the second group must be at home at west.
     ResetMover,
     DeleteMover,
@@ -357,6 +372,7 @@ impl Script<'_> {
         if !choices.has(Provenance) {
             self.steps.push(Step::Rehearse);
         }
+        self.add_second_route();
         self.export();
         if choices.has(TryUnsupported) {
             self.steps.push(Step::TryUnsupported);
@@ -370,7 +386,7 @@ impl Script<'_> {
             self.switch(Route::MAIN.reverse(), Mode::Cancel);
             self.apply_old_file();
             self.check_move(West);
-            self.move_after_switch();
+            self.move_after_switch(West);
         } else {
             self.check();
         }
@@ -417,7 +433,7 @@ impl Script<'_> {
             self.steps.push(Step::Recover);
         }
         if !is_lost {
-            self.move_after_switch();
+            self.move_after_switch(East);
         }
     }
 
@@ -466,10 +482,18 @@ impl Script<'_> {
     }
 
     fn move_along(&mut self, route: Route, mode: Mode) {
+        let is_first = route == Route::MAIN || mode == Mode::Cancel;
+        let is_mover_running = is_first && self.choices.has(StayingGroup);
+        // A switch moves a group with the last of its topics.
+        let is_mover_kept =
+            route == Route::MAIN && self.mover_site == Some(West) && self.choices.varies_any(ONE_WAY_ROUTES);
+        let is_mover_resting = is_first && self.choices.varies(RestingJob) || is_mover_kept && !is_mover_running;
+        if is_mover_resting {
+            self.act(Action::RestMover);
+        }
         self.steps.push(Step::Switch(route, mode));
         self.rolling_sites = None;
-        let is_mover_staying = self.choices.has(StayingGroup) && route == Route::MAIN;
-        if self.mover_site.is_some() && !is_mover_staying {
+        if self.mover_site.is_some() && !is_mover_resting && !is_mover_running {
             self.mover_site = Some(route.target);
         }
         self.running.retain(|other| *other != route && *other != route.reverse());

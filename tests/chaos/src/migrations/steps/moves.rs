@@ -3,23 +3,56 @@
 use super::{Action, Mode, Script, Step};
 use crate::migrations::choices::Choice::*;
 use crate::migrations::choices::FAILOVERS;
-use crate::migrations::model::Consumer::{Group, Mover};
+use crate::migrations::model::Consumer::{Group, Mover, Newcomer};
+use crate::migrations::setup::SideTopic::{DeadLetters, Payments};
 use crate::migrations::site::Site::{East, West};
 use crate::migrations::site::{Route, Site};
+use crate::migrations::variations::Variation::*;
+use crate::migrations::variations::{ONE_WAY_ROUTES, SECOND_ROUTES};
 
 impl Script<'_> {
+    pub(super) fn add_second_route(&mut self) {
+        if self.choices.varies_any(SECOND_ROUTES) {
+            self.act(Action::CreateSideTopic(Payments, West));
+            if !self.choices.varies(LateSecondRoute) {
+                self.steps.push(Step::AddSecondRoute);
+            }
+        }
+    }
+
     /// Ends with all records copied.
     pub(super) fn move_before_switch(&mut self) {
         let choices = self.choices;
         if !choices.has(OneGroup) {
             self.start_mover();
+            if choices.varies(LateSecondRoute) {
+                self.steps.extend([Step::MoveGroupTooEarly, Step::AddSecondRoute]);
+                self.move_group();
+            }
             // With a rolling switch, the consumers need not be the first to move.
             let rounds = u64::from(!choices.has(Rolling)) + self.random.below(2);
             self.move_at_random(rounds);
         }
         if choices.has(Rolling) {
             self.act(Action::AddProducer(West));
+            if choices.varies(EmptyTopicAtTarget) {
+                self.act(Action::CreateSideTopic(DeadLetters, East));
+            }
             self.start_rolling(Route::MAIN);
+            if choices.varies(TopicAtTarget) {
+                self.act(Action::CreateSideTopic(DeadLetters, East));
+                self.produce();
+                if choices.has(Renamed) {
+                    self.steps.push(Step::AddDeadLetters);
+                }
+            }
+            if choices.varies(GroupAtTarget) {
+                self.act(Action::CatchUp(Newcomer, East));
+                // Only a rolling route gives it its home without a command.
+                if choices.varies_any(ONE_WAY_ROUTES) {
+                    self.steps.push(Step::MoveGroup(Newcomer, East));
+                }
+            }
             self.move_at_random(1);
         }
         if self.has_late_kill {
@@ -35,10 +68,12 @@ impl Script<'_> {
     }
 
     fn prepare_switch(&mut self) {
+        let is_mover_staying = self.choices.has(StayingGroup) || self.choices.varies(RestingJob);
+        let new_site = if self.choices.has(Stay) { West } else { East };
+        if is_mover_staying && self.mover_site == Some(new_site) {
+            self.move_group();
+        }
         if self.choices.has(StayingGroup) {
-            if self.mover_site == Some(East) {
-                self.move_group();
-            }
             self.act(Action::KeepMoverRunning);
         }
         // A failover needs a producer whose records it can strand.
@@ -53,8 +88,20 @@ impl Script<'_> {
         }
     }
 
-    /// The group that has stayed follows, and one that has moved returns.
-    pub(super) fn move_after_switch(&mut self) {
+    /// The group that has stayed follows, and one that has moved returns. First the operator moves those that are at
+    /// the new site already.
+    pub(super) fn move_after_switch(&mut self, site: Site) {
+        if self.choices.varies(GroupAtTarget) {
+            self.steps.push(Step::MoveGroup(Newcomer, site));
+        }
+        if self.mover_site == Some(site) {
+            self.steps.push(Step::MoveGroup(Mover, site));
+        }
+        if self.choices.varies(RestingJob) {
+            self.act(Action::RestartMover(opposite(site)));
+            self.act(Action::CatchUp(Mover, opposite(site)));
+            self.produce();
+        }
         if self.mover_site.is_some() {
             self.act(Action::Consume);
             self.move_group();
@@ -98,6 +145,9 @@ impl Script<'_> {
         self.running.insert(0, route.reverse());
         self.rolling_sites = Some([route.source; 2]);
         self.move_producer(1);
+        if self.choices.has_any(&[CopySchemas, CopyIntoContext]) {
+            self.act(Action::EvolveAtSource(route));
+        }
         self.produce();
     }
 
@@ -125,7 +175,7 @@ impl Script<'_> {
     /// Does nothing without a second group.
     fn move_group(&mut self) {
         self.mover_site = self.mover_site.map(opposite);
-        self.steps.extend(self.mover_site.map(Step::MoveGroup));
+        self.steps.extend(self.mover_site.map(|site| Step::MoveGroup(Mover, site)));
     }
 
     /// Does nothing outside a rolling switch.
