@@ -176,7 +176,12 @@ mod tests {
         for code in Code::ALL.iter().filter(|code| !lasting.contains(code)) {
             for now in [false, true] {
                 let obstacle = obstacle_by(&[Condition::unknown(*code, "no response")], &plan(now, &[]));
-                let wait = Obstacle::WaitingFor("unknown: no response".to_owned());
+                let hint = code
+                    .rule()
+                    .risk_in(ConditionState::Unknown)
+                    .map(|_| format!("; {IF_IT_LASTS}"))
+                    .unwrap_or_default();
+                let wait = Obstacle::WaitingFor(format!("unknown: no response{hint}"));
                 assert!(obstacle.is_none_or(|obstacle| obstacle == wait), "{code}");
             }
         }

@@ -74,7 +74,7 @@ impl<'a> Homes<'a> {
 
     /// A group as of the last sync of each route between the two clusters.
     pub fn whole(&self, name: &str) -> WholeGroup<'a> {
-        let parts = self.routes().filter(|(_, row)| row.settings.groups.is_some()).filter_map(|(route, row)| {
+        let parts = self.routes().filter_map(|(route, row)| {
             let group = self.status(route, name)?;
             let home = cluster_of(row, group.home);
             Some(Part {
