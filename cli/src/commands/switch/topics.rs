@@ -1,8 +1,9 @@
-//! A planned switch of some topics, as a step of another command.
+//! A planned switch of the internal topics of a Streams application, after its group has moved.
 
 use std::time::Duration;
 
 use common::command;
+use model::condition::Code;
 use model::switch::{Check, Verdict};
 use proto::v1::RouteTopics;
 
@@ -31,7 +32,9 @@ pub async fn switch_topics(fleet: &Fleet, topics: &RouteTopics, wait: Duration) 
             return Err(failure.with_lines([format!("this is about {switch}")]));
         }
         let Some(reply) = report.reply else { continue };
-        for check in reply.checks.into_iter().map(Check::from).filter(|check| check.result == Verdict::Warning) {
+        let warnings = reply.checks.into_iter().map(Check::from).filter(|check| check.result == Verdict::Warning);
+        // No group reads a changelog.
+        for check in warnings.filter(|check| Code::parse(&check.code) != Some(Code::GroupsLeftBehind)) {
             output::note(format!("warning: {}", check.text()));
         }
         for note in reply.notes {

@@ -142,6 +142,12 @@ impl Groups {
             let topics = row.offsets.iter().map(|offset| &offset.topic).filter(|topic| !covers(plan, topic));
             uncovered.entry(&row.name).or_default().extend(topics.cloned());
         }
+        // A Streams application has no offsets in its changelogs, but stays with them too.
+        for topic in listing.topics.iter().filter(|topic| !topic.switched && !covers(plan, &topic.topic)) {
+            if let Some(owner) = streams::owner(&topic.topic, |id| uncovered.contains_key(id)) {
+                uncovered.entry(owner).or_default().insert(topic.topic.clone());
+            }
+        }
         let owners = listing.moving_topics(plan).filter(|topic| !topic.rolling);
         let owners = BTreeSet::from_iter(
             owners.filter_map(|topic| streams::owner(&topic.topic, |id| uncovered.contains_key(id))),
@@ -524,6 +530,14 @@ mod tests {
             listing.topics.push(v1::Topic { topic: "g-sum-changelog".into(), ..Default::default() });
             assert_eq!(conditions(&Observation::of(&listing, &plan(false, &[])), false, "")[0].code, code);
         }
+    }
+
+    #[test]
+    fn a_stopped_streams_application_stays_with_its_changelog() {
+        let mut listing = listing(Lag::ZERO, vec![v1::Group { has_members_at_source: false, ..running() }]);
+        listing.topics.push(v1::Topic { topic: "g-sum-changelog".into(), ..Default::default() });
+        let plan = SwitchPlan { topics: ["a".parse().unwrap()].into(), ..plan(false, &[]) };
+        assert_eq!(Observation::of(&listing, &plan).staying_groups().len(), 1);
     }
 
     #[test]

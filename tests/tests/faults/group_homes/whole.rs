@@ -37,6 +37,7 @@ fn a_group_of_two_routes_moves_in_each_stage_and_otherwise_with_its_last_topic()
     assert_eq!(read_all(East, mover), [5, 6]);
     move_exactly(&sites, mover, West);
     assert_nothing_unread(&sites, West, mover, &topics);
+    assert_eq!(sites.json("group list --route r-back"), json!([]));
 
     let ended = sites.expect("route switch r", 0, &["stays at cluster west", second]);
     assert!(!ended.contains("stay behind"), "{ended}");
@@ -64,16 +65,21 @@ fn jobs_that_rest_during_a_cancel_or_the_end_take_their_last_run_along() {
     sites.ok("route switch r --rolling");
     move_exactly(&sites, job, East);
     assert_eq!(sites.consume(East, new, topic, ALL).len(), 20);
+    let new_topic = "rested-retries";
+    sites.create_topic(East, new_topic, 1, 10);
+    sites.wait_until_copied(new_topic);
+    sites.consume(East, new, new_topic, ALL);
 
     sites.ok("route switch r --cancel");
-    assert_nothing_unread(&sites, West, new, &[topic]);
+    assert_nothing_unread(&sites, West, new, &[topic, new_topic]);
     assert_eq!(sites.consume(East, job, topic, ALL).len(), 12);
-    move_exactly(&sites, job, West);
+    sites.fleet.follow_remedy(&format!("group move {job} --route r --to west"));
     assert_nothing_unread(&sites, West, job, &[topic]);
 
     sites.write_and_wait(West, topic, 30);
     sites.ok("route switch r --rolling");
-    sites.ok("route switch r");
+    let ended = sites.ok("route switch r");
+    assert!(!ended.contains("before the route began"), "{ended}");
     assert_eq!(sites.consume(West, job, topic, ALL).len(), 30);
     sites.set_offset(West, both, topic, 1_040);
     sites.set_offset(East, both, topic, 10);

@@ -13,7 +13,7 @@ use model::name_matcher::NameMatcher;
 use model::table::{self, Route, State};
 
 use super::view::is_switching;
-use crate::routes::groups::{GroupStatus, Part, SyncResult, WholeGroup, syncs_topic};
+use crate::routes::groups::{GroupState, GroupStatus, Part, SyncResult, WholeGroup, syncs_topic};
 
 pub const NEEDS_FORMAT: &str = "moving a group needs data format 15: `replisome controller upgrade-format`";
 
@@ -166,7 +166,12 @@ impl<'a> Homes<'a> {
         if group.has_members_at(group.home.other()) {
             return format!("if its members there have died, wait until their sessions time out; {choices}");
         }
-        choices
+        if group.state != GroupState::Ahead || group.has_conflict || group.has_members_at(group.home) {
+            return choices;
+        }
+        let home = self.cluster(group.home);
+        let take_along = command!("replisome group move {} --route {} --to {}", group.name, self.name, home);
+        format!("{choices}; to continue at {home} with that progress: {take_along}")
     }
 
     pub fn remedy_if_held(&self, group: &GroupStatus) -> String {

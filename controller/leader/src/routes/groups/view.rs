@@ -75,7 +75,7 @@ pub(super) struct SyncedTopic {
     is_rolling: bool,
 }
 
-/// A route from the target to the source that no switch has added.
+/// A route from the target to the source where no switch has reversed either.
 struct OppositeRoute {
     /// The topics of the source that it writes.
     copies: BTreeSet<TopicName>,
@@ -268,12 +268,15 @@ pub(super) fn is_switching(route: &Route, topic: &TopicName) -> bool {
 }
 
 fn opposite_routes(state: &State, route: &Route) -> Vec<OppositeRoute> {
+    let is_reverse = |route: &Route| route.settings.way_back_of.is_some() || route.has_outlived_original;
+    if is_reverse(route) {
+        return Vec::new();
+    }
     let topology = Topology::of(state);
     let mut routes = Vec::new();
     for (name, other) in topology.opposite_routes(&route.settings) {
-        let has_partner = other.settings.way_back_of.is_some()
-            || other.has_outlived_original
-            || state.routes().values().any(|route| route.settings.way_back_of.as_ref() == Some(name));
+        let has_partner =
+            is_reverse(other) || state.routes().values().any(|route| route.settings.way_back_of.as_ref() == Some(name));
         if other.is_active() && other.recovers.is_none() && !has_partner {
             let copies = other.sources.keys().cloned().collect();
             routes.push(OppositeRoute { copies, groups: other.groups_at_target.keys().cloned().collect() });

@@ -111,6 +111,8 @@ impl FirstUnread<'_> {
             || is_switched_back
             || has_started_late
             || self.topic.other_routes != OtherRoutes::None;
-        if are_expected { 0 } else { length(self.other.start..first_copy.min(offset)) }
+        // A topic that began at the target of a rolling switch was copied back from its start.
+        let until = flow.copied_back().map_or(first_copy, |copied| copied.start.min(first_copy));
+        if are_expected { 0 } else { length(self.other.start..until.min(offset)) }
     }
 }

@@ -90,7 +90,8 @@ pub(super) fn conflict(Part { home, standby, group, .. }: &Part<'_>) -> String {
     });
     let extra = group.standby_only.iter().map(|partition| format!("{partition} has an offset only at {standby}"));
     format!(
-        "both clusters have commits of their own: {}; choose with --offsets-from {home} or --offsets-from {standby}",
+        "both clusters have commits of their own, or a new leader cannot rule that out: {}; choose with \
+         --offsets-from {home} or --offsets-from {standby}",
         listed(differing.chain(extra))
     )
 }
