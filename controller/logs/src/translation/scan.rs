@@ -147,6 +147,11 @@ impl<'a> Scanner<'a> {
         self.count_records(offsets, u64::MAX, false).await
     }
 
+    /// The log start offset of the source, by a fetch that later reads of these offsets reuse.
+    pub async fn source_start(&mut self, offsets: Range<SourceOffset>) -> Result<SourceOffset, Error> {
+        Ok(SourceOffset::new(self.read(Side::Source, untyped(offsets)).await?.log_start_offset))
+    }
+
     /// For a caller that can continue a partial count later, unless it has gaps. So this count also ends if the run is
     /// overdue, or if a fetch after the first one fails.
     pub async fn count_until_overdue(&mut self, offsets: Range<SourceOffset>) -> Result<RecordCount<Source>, Error> {

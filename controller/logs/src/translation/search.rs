@@ -140,6 +140,7 @@ impl Search<'_> {
             // Either the source has lost records since they were copied, or the target does not return sequences. So
             // the count gives only a lower bound for a comparison.
             let first = before.target + count.records.cast_signed();
+            let first = first.max(self.count_backwards(request, before, after).await?);
             return self.compare_between(request, first, after).await.map(SearchResult::compared).map(Some);
         }
         let sequence = before.sequence + count.records;
@@ -172,6 +173,7 @@ impl Search<'_> {
         let read = self.skip_at_source(before, after, request.source_offset, u64::MAX).await?;
         let earliest = before.target + read.records.cast_signed();
         if read.has_gaps {
+            let earliest = earliest.max(self.count_backwards(request, before, after).await?);
             return self.compare_between(request, earliest, after).await.map(SearchResult::compared).map(Some);
         }
         let sequence = before.sequence + read.records;
@@ -197,6 +199,26 @@ impl Search<'_> {
         }
         let is_complete = found.is_at_record && read.until == request.source_offset;
         Ok(is_complete.then_some(SearchResult { translation: Translation::at(found.until), refresh_at: None }))
+    }
+
+    /// A lower bound for the copy of the first unread record. If the source has deleted what the group has read, as Kafka
+    /// Streams does, the number of unread records gives it. A comparison alone would stop at an earlier, equal record.
+    async fn count_backwards(
+        &mut self,
+        request: &TranslationRequest,
+        before: TypedSync,
+        after: TypedSync,
+    ) -> Result<TargetOffset, Error> {
+        let start = self.scanner.source_start(request.source_offset..after.source).await?;
+        if start <= before.source || start >= after.source {
+            return Ok(before.target);
+        }
+        let unread = self.scanner.count(request.source_offset.max(start)..after.source).await?;
+        if unread.has_gaps || unread.until < after.source {
+            return Ok(before.target);
+        }
+        let read = (after.sequence - before.sequence).saturating_sub(unread.records);
+        Ok(before.target + read.cast_signed())
     }
 
     /// Counts up to `records_max` records from `before` to the offset `end`, without a fetch if the offset syncs allow it.

@@ -148,6 +148,21 @@ fn an_early_match_of_an_equal_record_does_not_make_records_missing() {
 }
 
 #[test]
+fn equal_records_are_not_repeated_after_a_purge_of_what_the_group_has_read() {
+    let source = cluster("abbab");
+    source.append_control("t", 0);
+    source.delete_records("t", 0, 3);
+    let target = cluster("abbab");
+    let end = OffsetSync { source: 6, sequence: 5, target: 5 };
+    for (committed, expected) in [(2, 3), (3, 3), (4, 4), (5, 5)] {
+        let request = request(&target, 0, committed);
+        let offset_syncs = OffsetSyncs::between(1, OffsetSync::default(), end, None);
+        let translator = search(&source, &target, &[request.clone()].into(), offset_syncs);
+        assert_eq!(translator.get(&request), Ok(Some(at(expected))), "{committed}");
+    }
+}
+
+#[test]
 fn originals_that_later_copies_have_all_replaced_are_not_missing() {
     let source = cluster("abc");
     let target = cluster("abc");
