@@ -177,20 +177,12 @@ impl Report {
         let Selected { route, plan, .. } = &self.selected;
         match self.ending {
             Ending::Ready if plan.rolling => Some("ready: to start, repeat the command without --dry-run".to_owned()),
-            Ending::Rolling => {
-                let move_group = command!("replisome group move GROUP --route {} --to {}", route.name, route.target);
-                let groups = if route.groups.is_empty() {
-                    String::new()
-                } else {
-                    format!("first move any consumers that are left: {move_group}; ")
-                };
-                Some(format!(
-                    "{groups}to see what is left: {}; when no producer writes to cluster {}, finish: {}",
-                    command!("replisome route describe {}", route.name),
-                    route.source,
-                    command!("replisome route switch {}", route.name).with("--topic", &plan.topics)
-                ))
-            }
+            Ending::Rolling => Some(format!(
+                "to see what is left, and the next step: {}; when no producer writes to cluster {}, finish: {}",
+                command!("replisome route describe {}", route.name),
+                route.source,
+                command!("replisome route switch {}", route.name).with("--topic", &plan.topics)
+            )),
             Ending::Switched if !plan.now => Some(format!(
                 "to compare the clusters: {}",
                 command!("replisome verify --route {}", forward_route(route)?)

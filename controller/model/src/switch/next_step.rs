@@ -181,6 +181,8 @@ fn end(migration: &Migration) -> Step {
     let Migration { route, source, target, groups, .. } = migration;
     let running = groups.iter().filter(|group| group.is_running);
     let resting = groups.iter().filter(|group| !group.is_running && group.exact_move() == ExactMove::NotYet);
+    // The others may be exact as soon as the producers have moved.
+    let resting = resting.filter(|group| group.two_sided_topics.is_empty());
     let tasks = [
         rolling_topics(migration, WriteState::Active)
             .map(|topics| format!("move the producers of {topics} to {target}")),
