@@ -1,8 +1,8 @@
 //! Does what `route describe` says. It knows what each application reads and writes, but not the order of the steps.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use common::shell::{self, Part};
 use replisome_tests::fleet::{Certificates, Fleet, Output, TIMEOUT, items, problems_of, words};
@@ -19,13 +19,17 @@ use super::{APPLICATIONS, Application, TOPICS, groups};
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The records of about a second.
 const LOW_LAG: u64 = 600;
+/// What `status` rightly says for a moment: the pause of a switch leaves a lag, a new route has not compared its schemas,
+/// and readers return after a cancel.
+const PASSING: [&str; 3] = ["rolling-lag", "schemas-pending", "groups-stayed"];
+const PASSING_TIME_MAX: Duration = Duration::from_secs(60);
 /// Each step moves an application, or is one of the few commands for the whole route.
 const STEPS_MAX: usize = 2 * APPLICATIONS.len();
 
 pub struct Operator {
     fleet: Arc<Fleet>,
-    /// Collects the problems of `status`, by code.
-    monitor: Threads<BTreeMap<String, Value>>,
+    /// Collects the problems and notes of `status`.
+    monitor: Threads<BTreeSet<String>>,
     _certificates: Certificates,
 }
 
@@ -54,6 +58,7 @@ impl Operator {
             let route = &operator.fleet.json(&["route", "list"])[0];
             route["partitions"] != 0 && route["lag"].as_u64().is_some_and(|lag| lag < LOW_LAG)
         });
+        wait::until_true("the ACLs and schemas are copied", 2 * TIMEOUT, || findings(&operator.fleet).is_empty());
         let fleet = operator.fleet.clone();
         operator.monitor.spawn(move |goes_on| watch_status(&fleet, goes_on));
         operator
@@ -157,18 +162,26 @@ fn at_west(teams: &Teams<'_>, is_meant: impl Fn(&Application) -> bool) -> Vec<&'
     names.filter(|name| teams.side_of(name) == West).collect()
 }
 
-fn watch_status(fleet: &Fleet, goes_on: &dyn Fn() -> bool) -> BTreeMap<String, Value> {
-    let mut problems = BTreeMap::new();
-    let mut previous = Vec::new();
+fn findings(fleet: &Fleet) -> Vec<Value> {
+    let status = fleet.json(&["status"]);
+    [problems_of(&status).as_slice(), items(&status["notes"])].concat()
+}
+
+fn watch_status(fleet: &Fleet, goes_on: &dyn Fn() -> bool) -> BTreeSet<String> {
+    let mut alarms = BTreeSet::new();
+    let mut clean_at = Instant::now();
     while goes_on() {
-        let status = fleet.json(&["status"]);
-        let current = [problems_of(&status).as_slice(), items(&status["notes"])].concat();
-        for finding in current.iter().filter(|finding| !previous.contains(*finding)) {
-            eprintln!("# status: {finding}");
+        let findings = findings(fleet);
+        if findings.is_empty() {
+            clean_at = Instant::now();
         }
-        previous = current;
-        problems.extend(problems_of(&status).into_iter().map(|problem| (problem["code"].to_string(), problem)));
+        for finding in findings.iter().map(Value::to_string) {
+            eprintln!("# status: {finding}");
+            if !PASSING.iter().any(|code| finding.contains(code)) || clean_at.elapsed() > PASSING_TIME_MAX {
+                alarms.insert(finding);
+            }
+        }
         wait::pass(POLL_INTERVAL);
     }
-    problems
+    alarms
 }
