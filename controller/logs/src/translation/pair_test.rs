@@ -478,6 +478,26 @@ fn a_group_that_stays_after_a_switch_follows_the_reverse_route() {
 }
 
 #[test]
+fn a_group_returns_to_its_own_record_among_equal_ones_after_purges_in_both_clusters() {
+    for purged_at_east in [0, 5] {
+        let mut world = World::new(RuleHistory::default());
+        for _ in 0..10 {
+            world.cluster(WEST).append_text("t", 0, "key", "equal", 7);
+            world.cluster(WEST).append_control("t", 0);
+        }
+        world.catch_up();
+        let syncs = world.syncs(WEST);
+        world.copied[WEST].as_mut().unwrap().offset_syncs =
+            OffsetSyncs::between(syncs.producer, syncs.first(), syncs.newest(), None);
+        world.commit(WEST);
+        world.cluster(WEST).delete_records("t", 0, 1_008);
+        world.cluster(EAST).delete_records("t", 0, purged_at_east);
+        let translated = world.translate(EAST, 7);
+        assert_eq!((translated.offset.get(), translated.missing), (1_014, 0), "{purged_at_east}");
+    }
+}
+
+#[test]
 fn a_group_learns_how_far_it_must_read_to_pass_settled_records() {
     let mut world = World::new(RuleHistory::default());
     world.write_and_copy(WEST, 100);

@@ -139,8 +139,8 @@ impl Search<'_> {
         if count.has_gaps || offset_map.hides_sequences {
             // Either the source has lost records since they were copied, or the target does not return sequences. So
             // the count gives only a lower bound for a comparison.
-            let first = before.target + count.records.cast_signed();
-            let first = first.max(self.count_backwards(request, before, after).await?);
+            let records = count.records.max(self.count_backwards(request, before, after).await?);
+            let first = before.target + records.cast_signed();
             return self.compare_between(request, first, after).await.map(SearchResult::compared).map(Some);
         }
         let sequence = before.sequence + count.records;
@@ -173,7 +173,8 @@ impl Search<'_> {
         let read = self.skip_at_source(before, after, request.source_offset, u64::MAX).await?;
         let earliest = before.target + read.records.cast_signed();
         if read.has_gaps {
-            let earliest = earliest.max(self.count_backwards(request, before, after).await?);
+            let records = read.records.max(self.count_backwards(request, before, after).await?);
+            let earliest = self.skip_at_target(request, records, before, after).await?;
             return self.compare_between(request, earliest, after).await.map(SearchResult::compared).map(Some);
         }
         let sequence = before.sequence + read.records;
@@ -187,6 +188,7 @@ impl Search<'_> {
             found = self.scanner.count_records(before.target..next.target, read.records, true).await?;
         }
         if found.has_gaps || !found.is_at_record && found.until >= next.target {
+            let earliest = self.skip_at_target(request, read.records, before, next).await?;
             return self.compare_between(request, earliest, next).await.map(SearchResult::compared).map(Some);
         }
         let mut matching = read;
@@ -201,24 +203,48 @@ impl Search<'_> {
         Ok(is_complete.then_some(SearchResult { translation: Translation::at(found.until), refresh_at: None }))
     }
 
-    /// A lower bound for the copy of the first unread record. If the source has deleted what the group has read, as Kafka
-    /// Streams does, the number of unread records gives it. A comparison alone would stop at an earlier, equal record.
+    /// A lower bound of the records that the group has read after `before`. If the source has deleted them, as Kafka Streams
+    /// does, the number of unread records gives it. A comparison alone would stop at an earlier, equal record.
     async fn count_backwards(
         &mut self,
         request: &TranslationRequest,
         before: TypedSync,
         after: TypedSync,
-    ) -> Result<TargetOffset, Error> {
+    ) -> Result<u64, Error> {
         let start = self.scanner.source_start(request.source_offset..after.source).await?;
         if start <= before.source || start >= after.source {
-            return Ok(before.target);
+            return Ok(0);
         }
         let unread = self.scanner.count(request.source_offset.max(start)..after.source).await?;
         if unread.has_gaps || unread.until < after.source {
-            return Ok(before.target);
+            return Ok(0);
         }
-        let read = (after.sequence - before.sequence).saturating_sub(unread.records);
-        Ok(before.target + read.cast_signed())
+        Ok((after.sequence - before.sequence).saturating_sub(unread.records))
+    }
+
+    /// A lower bound of the target offset that is so many records after `before`. If the target has deleted the first of
+    /// them, the number of kept records tells how many.
+    async fn skip_at_target(
+        &mut self,
+        request: &TranslationRequest,
+        records: u64,
+        before: TypedSync,
+        after: TypedSync,
+    ) -> Result<TargetOffset, Error> {
+        let earliest = before.target + records.cast_signed();
+        let offsets = request.target_start..after.target;
+        if offsets.start <= before.target || offsets.is_empty() {
+            return Ok(earliest);
+        }
+        let kept = self.scanner.count_records(offsets.clone(), u64::MAX, false).await?;
+        let is_complete = !kept.has_gaps && kept.until == after.target;
+        match (after.sequence - before.sequence).checked_sub(kept.records) {
+            Some(deleted) if is_complete && deleted < records => {
+                let found = self.scanner.count_records(offsets, records - deleted, false).await?;
+                Ok(if found.has_gaps { earliest } else { found.until })
+            }
+            _ => Ok(earliest),
+        }
     }
 
     /// Counts up to `records_max` records from `before` to the offset `end`, without a fetch if the offset syncs allow it.
