@@ -13,7 +13,7 @@ use model::table::State;
 use model::topology::Topology;
 use tokio::time::Instant;
 
-use super::topics::acls::compare;
+use super::topics::acls::forecast;
 use super::topics::settings;
 use super::topics::settings::gap_check::DECIDED_WITHOUT_SOURCE;
 use crate::base::errors::RequestError;
@@ -147,7 +147,8 @@ impl ChecksTask {
                 others.extend(wider_topics(&self.handle.state(), route, counts));
             }
             if responses.is_access_due {
-                others.extend(compare(&copied.settings, &copied.topics, responses.access(&copied).await));
+                // The result stays for minutes. The task `topics` adds its ACLs within seconds, or reports why it cannot.
+                others.extend(forecast(&copied.settings, &copied.topics, responses.access(&copied).await));
             }
         }
         // This comes last, so that its result replaces no newer one of a switch. It fails only if the route has ended.

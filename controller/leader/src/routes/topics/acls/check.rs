@@ -74,7 +74,7 @@ pub fn compare(
     compare_at(Moment::Now, settings, topics, access)
 }
 
-/// Like `compare`, for a plan: an ACL that the route adds is not missing.
+/// Like `compare`, but an ACL that the route adds is not missing.
 pub fn forecast(
     settings: &RouteSettings,
     topics: &BTreeMap<TopicName, TopicName>,
