@@ -51,6 +51,8 @@ const BROKER_PROPERTIES: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("super.users", "User:ANONYMOUS"),
     ("broker.session.timeout.ms", "60000"),
+    // The socket client does not reconnect, and a slow wave can leave it idle for more than Kafka's ten minutes.
+    ("connections.max.idle.ms", "3600000"),
     ("log.initial.task.delay.ms", "0"),
     // These make requests, cleanings and commits cheaper.
     ("num.network.threads", "1"),

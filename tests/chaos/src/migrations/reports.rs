@@ -199,7 +199,7 @@ const MEANINGS: &[Meaning] = &[
     failed("two-registries", |choices, _| choices.has(CheckSchemas)),
     says("two-registries", "those of other topics", keeps_schema_ids),
     says(ANY_CODE, "producers send translated keys", |choices, _| choices.has_key_schemas()),
-    says("schema-details", "is the latest at the source", has_several_schema_writers),
+    says(ANY_CODE, "is the latest at the source", has_several_schema_writers),
     says(ANY_CODE, "the reverse route gets --schemas translate", keeps_schema_ids),
     says(ANY_CODE, "it does not get --schemas translate", keeps_schema_ids),
     says("note", "gets --schemas translate", keeps_schema_ids),
