@@ -125,6 +125,13 @@ fn a_move_is_not_exact_until_each_topic_and_partition_of_the_group_is_copied() {
     sites.admin(West).grow_topic(copied, 2);
     move_exactly(&sites, group, West);
     assert_eq!(sites.admin(West).committed(group, copied)[&1].offset, 8);
+
+    // No inspection has seen this topic yet.
+    let new = "partly-retries";
+    sites.create_topic(West, new, 1, 6);
+    sites.set_offset(West, group, new, 4);
+    move_exactly(&sites, group, East);
+    assert_eq!(sites.offset(East, group, new), Some(4));
 }
 
 #[test]

@@ -138,6 +138,20 @@ impl<'a> Homes<'a> {
         found
     }
 
+    /// A new topic of the group at this cluster that a route selects, but does not sync yet.
+    pub fn awaited_topic<'g>(&self, whole: &WholeGroup<'g>, cluster: &ClusterName) -> Option<&'g TopicName> {
+        let is_selected = |topic: &TopicName| {
+            self.routes().filter(|(_, route)| route.settings.source == *cluster).any(|(name, route)| {
+                self.state.topics().contains_key(&(name.clone(), topic.clone()))
+                    || NameMatcher::new(&route.settings.filter).is_ok_and(|matcher| matcher.matches(topic))
+            })
+        };
+        let is_new = |topic: &TopicName| {
+            whole.parts.iter().any(|part| part.home == cluster && part.group.new_topics.contains(topic))
+        };
+        whole.left_out(cluster).into_iter().find(|topic| is_new(topic) && is_selected(topic))
+    }
+
     /// Whether a planned switch of this topic is in progress.
     pub fn is_switching(&self, route: &RouteName, topic: &TopicName) -> bool {
         is_switching(&self.state.routes()[route], topic)

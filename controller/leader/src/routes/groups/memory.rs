@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use common::by_side::BySide;
-use common::ids::TopicPartition;
+use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
 use kafka_core::client::admin::GroupType;
@@ -17,6 +17,9 @@ use kafka_core::client::offsets::GroupOffset;
 use super::activity::{Activity, QUIET_MAX, QUIET_MIN};
 use super::deletions::Deletions;
 use super::status::Position;
+
+/// Inspections are up to 15 s apart, and a topic of the target of a rolling switch needs one of each route.
+const DISCOVERY_TIME: Duration = Duration::from_secs(45);
 
 /// Committed offsets of one cluster, by group.
 pub type OffsetsByGroup = BTreeMap<String, BTreeMap<TopicPartition, i64>>;
@@ -53,6 +56,8 @@ pub(super) struct GroupMemory {
     pub passed: BTreeMap<TopicPartition, i64>,
     /// The first offsets that were read at the standby since a failover has left it.
     after_failover: BTreeMap<TopicPartition, Option<i64>>,
+    /// Since when it has offsets in each topic that the route does not sync.
+    uncopied_since: BTreeMap<TopicName, Instant>,
     pub deletions: Deletions,
     pub recommitted_at: Option<Instant>,
     pub activity: BySide<Activity>,
@@ -117,10 +122,18 @@ impl GroupMemory {
             doubted: BTreeSet::new(),
             passed: BTreeMap::new(),
             after_failover: BTreeMap::new(),
+            uncopied_since: BTreeMap::new(),
             deletions: Deletions::default(),
             recommitted_at: None,
             activity: BySide::from_fn(|_| Activity::quiet_at(quiet_at)),
         }
+    }
+
+    /// Returns `GroupStatus::new_topics`.
+    pub fn watch_uncopied(&mut self, topics: &BTreeSet<TopicName>, now: Instant) -> BTreeSet<TopicName> {
+        let since = |topic: &TopicName| (topic.clone(), self.uncopied_since.get(topic).copied().unwrap_or(now));
+        self.uncopied_since = topics.iter().map(since).collect();
+        topics.iter().filter(|topic| now < self.uncopied_since[*topic] + DISCOVERY_TIME).cloned().collect()
     }
 
     /// Takes the offset that the standby has now, and `TopicFlows::end_at_failover`.

@@ -270,6 +270,7 @@ impl Group {
             let members = status.has_members_at(side).then(|| Running::Members(Vec::new()));
             status.running[side] = members.or_else(|| memory.activity[side].running(is_simple[side], now));
         }
+        status.new_topics = memory.watch_uncopied(&status.uncopied_topics, now);
         status.is_simple = is_simple[home];
         status.last_commit_age = memory.activity[home].last_commit_age(now);
     }

@@ -65,8 +65,10 @@ pub struct GroupStatus {
     pub home_committed_at: Option<std::time::Instant>,
     /// The topics in which the group has committed offsets at home, but which the route does not sync.
     pub uncopied_topics: BTreeSet<TopicName>,
+    /// Those of them that are so new that a route may not have found them yet.
+    pub new_topics: BTreeSet<TopicName>,
     pub uncopied_at_standby: BTreeSet<TopicName>,
-    /// Whether an independent route has copied one of those from the target, and does not sync its offsets back.
+    /// Whether an independent route has copied an uncopied topic from the target, and does not sync its offsets back.
     pub lacks_offsets: bool,
     /// The partitions of the target that a moved group reads, and that the source lacks.
     pub beyond_copy: BTreeSet<TopicPartition>,
@@ -288,6 +290,7 @@ impl GroupStatus {
             diverged_at: None,
             home_committed_at: None,
             uncopied_topics: BTreeSet::new(),
+            new_topics: BTreeSet::new(),
             uncopied_at_standby: BTreeSet::new(),
             lacks_offsets: false,
             beyond_copy: BTreeSet::new(),

@@ -216,6 +216,11 @@ fn decide(homes: &Homes<'_>, request: &Move, group: &str, whole: &WholeGroup<'_>
     if let Some(why) = changing.iter().find_map(|part| homes.refusal_of(part)) {
         return Decision::Refuse(why);
     }
+    if !changing.is_empty()
+        && let Some(topic) = homes.awaited_topic(whole, homes.other_cluster(&request.to))
+    {
+        return Decision::Wait(format!("it has offsets in the new topic {topic}, which is not copied yet"));
+    }
     match homes.unread_neighbour(group) {
         Some(route) if !changing.is_empty() => Decision::Wait(format!("the groups of route {route} are not known yet")),
         _ => whole.decide(request),
