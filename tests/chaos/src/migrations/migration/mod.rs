@@ -154,7 +154,6 @@ impl<'a> Migration<'a> {
                 let notes = self.operator.add_dead_letters()?;
                 self.on_reports(notes);
             }
-            Step::AwaitDeadLetters => self.operator.await_dead_letters()?,
             Step::Remove(route) => self.operator.change("remove", route)?,
             Step::Pause(route) => self.operator.pause(route)?,
             Step::Resume(route) => self.operator.change("resume", route)?,

@@ -127,12 +127,6 @@ impl Operator<'_> {
         self.query_until(&command, |route| route["failover_loss"]["records"].as_u64() > Some(0))
     }
 
-    pub fn await_dead_letters(&self) -> Result<()> {
-        let command = format!("assignment list --route {}", self.name(Route::MAIN));
-        let topic = self.choices.side_topic(SideTopic::DeadLetters, Site::West);
-        self.query_until(&command, |rows| items(rows).iter().any(|row| row["topic"] == topic))
-    }
-
     pub fn await_deletion(&self, route: Route) -> Result<()> {
         let command = format!("topic list --route {}", self.name(route));
         let topic = self.choices.other_topic(route.source);

@@ -32,8 +32,6 @@ pub enum Step {
     AddSecondRoute,
     /// With `--rename`, the reverse route does not find a topic that begins at east. The operator adds it.
     AddDeadLetters,
-    /// Waits until the main route has that topic too. An earlier move would leave the offsets in it behind.
-    AwaitDeadLetters,
     Remove(Route),
     Pause(Route),
     Resume(Route),

@@ -8,7 +8,7 @@ use crate::migrations::setup::SideTopic::{DeadLetters, Payments};
 use crate::migrations::site::Site::{East, West};
 use crate::migrations::site::{Route, Site};
 use crate::migrations::variations::Variation::*;
-use crate::migrations::variations::{ONE_WAY_ROUTES, SECOND_ROUTES, TOPICS_AT_TARGET};
+use crate::migrations::variations::{ONE_WAY_ROUTES, SECOND_ROUTES};
 
 impl Script<'_> {
     pub(super) fn add_second_route(&mut self) {
@@ -45,9 +45,6 @@ impl Script<'_> {
                 if choices.has(Renamed) {
                     self.steps.push(Step::AddDeadLetters);
                 }
-            }
-            if choices.varies_any(TOPICS_AT_TARGET) {
-                self.steps.push(Step::AwaitDeadLetters);
             }
             if choices.varies(GroupAtTarget) {
                 self.act(Action::CatchUp(Newcomer, East));
