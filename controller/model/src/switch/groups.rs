@@ -25,6 +25,8 @@ pub(super) struct Groups {
     target: String,
     /// Whether it is the planned end or cancel of a rolling switch.
     ends_rolling: bool,
+    /// Whether the route has groups, also of topics that are not switched.
+    has_any: bool,
 }
 
 /// A group that reads topics of the switch.
@@ -190,6 +192,7 @@ impl Groups {
             source: source.clone(),
             target: target.clone(),
             ends_rolling: ends_rolling && !plan.now,
+            has_any: !listing.groups.groups.is_empty(),
         }
     }
 }
@@ -297,7 +300,10 @@ pub(super) fn conditions(observed: &Observation, lacks_source: bool, unread_boun
     // The last sync can have succeeded just before the outage, and groups can have committed since.
     let unread = outage.or(groups.unread.as_deref()).map(|why| Condition::unknown(Code::GroupSyncFailed, why));
     let mut conditions: Vec<Condition> = unread.into_iter().chain(found.into_values()).collect();
-    if conditions.is_empty() {
+    if conditions.is_empty() && groups.has_any {
+        conditions
+            .push(Condition::ok(Code::GroupsLeftBehind, "none of the route's groups has offsets in these topics"));
+    } else if conditions.is_empty() {
         let detail = "no group matches --groups and reads a topic of the route";
         conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
     }
@@ -538,6 +544,10 @@ mod tests {
         listing.topics.push(v1::Topic { topic: "g-sum-changelog".into(), ..Default::default() });
         let plan = SwitchPlan { topics: ["a".parse().unwrap()].into(), ..plan(false, &[]) };
         assert_eq!(Observation::of(&listing, &plan).staying_groups().len(), 1);
+
+        let unread = SwitchPlan { topics: ["table".parse().unwrap()].into(), ..plan };
+        let found = conditions(&Observation::of(&listing, &unread), false, "");
+        assert_eq!(found[0].state, crate::condition::ConditionState::Ok, "a table without a group is no finding");
     }
 
     #[test]
