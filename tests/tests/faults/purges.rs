@@ -1,11 +1,13 @@
 //! The source deletes its first records: groups, `--on-purge`, and partitions that are out of range.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{next_record, records, wait_for_state, write_ledger};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
-use replisome_tests::produce::Producer;
+use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{contents, load, wait};
 
 const FOR_EVER: &[(&str, &str)] = &[("retention.ms", "-1")];
@@ -261,4 +263,22 @@ fn purges_and_groups_do_not_follow_the_offsets_of_lost_copies() {
     wait_for_log(&target, lost, (30, 250));
     assert_equal(&contents::read(west.bootstrap(), lost), &contents::read(east.bootstrap(), lost));
     wait::until_true("the group skips no record", TIMEOUT, || target.committed(group, lost)[&0].offset == 70);
+}
+
+#[test]
+fn a_purge_between_equal_records_of_a_repartition_topic_is_no_difference() {
+    let (west, east) = shared();
+    let topic = "tallied-region-repartition";
+    let at_west = Admin::new(west.bootstrap());
+    at_west.create_topic(topic, 1, &[]);
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970").as_millis() as i64;
+    let record = NewRecord { timestamp: Some(now_ms), ..NewRecord::new(0, "north", "1") };
+    let producer = Producer::new(west.bootstrap());
+    producer.send_all(topic, [&record; 6]);
+    producer.send_all(topic, &records("other", 5));
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("r", west, east, &["--include", topic]);
+    fleet.settle("r");
+    at_west.delete_records(topic, 0, 2);
+    fleet.ok(&["verify", "--route", "r", "--allow-empty"]);
 }

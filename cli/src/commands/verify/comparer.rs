@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use common::ids::ClusterName;
-use common::offset_syncs::is_computed;
+use common::offset_syncs::{OffsetSync, is_computed};
 use common::offsets::StartPosition;
 use common::reason::Side;
 use common::streams::is_purged;
@@ -86,6 +86,10 @@ impl<'a> Comparer<'a> {
             extent.target.start = start;
         } else if !is_compacted && job.is_interleaved {
             outcome.skipped += skip_to_first_copy(partition, deleted, &mut extent);
+        } else if is_of_streams && let Some(sync) = first_sync_after_purge(partition, &extent) {
+            extent.source.start = sync.source;
+            extent.target.start = sync.target;
+            extent.may_lack = MayLack::default();
         } else if !is_compacted {
             outcome.skipped += self.align_starts(job, &mut extent).await?;
         }
@@ -329,6 +333,15 @@ fn skip_to_rolling_start(partition: &CopiedPartition, extent: &mut Extent) {
     };
     extent.source.start = extent.source.start.max(two_way.source.start_offset);
     extent.target.start = extent.target.start.max(two_way.target.start_offset);
+}
+
+/// A repartition topic has many equal records with equal timestamps, so its content does not show where a purge has cut it.
+fn first_sync_after_purge(partition: &CopiedPartition, Extent { source, target, .. }: &Extent) -> Option<OffsetSync> {
+    let syncs = partition.offset_syncs?;
+    let is_kept = |sync: &OffsetSync| {
+        (source.start..=source.end).contains(&sync.source) && (target.start..=target.end).contains(&sync.target)
+    };
+    if is_kept(&syncs.first()) { None } else { syncs.entries().iter().copied().find(is_kept) }
 }
 
 /// The first record of a shared target can be another route's, so its time tells nothing. Returns how many offsets of
