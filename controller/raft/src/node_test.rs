@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +15,7 @@ use proto::v1::RaftRequest;
 use proto::v1::raft_client::RaftClient;
 use proto::wire::Tcp;
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -36,6 +36,7 @@ pub(super) struct Fleet {
     /// The nodes that are not initial members.
     pub joiners: BTreeMap<u64, String>,
     pub tuning: RaftTuning,
+    _ports: Vec<TcpSocket>,
 }
 
 /// A running node.
@@ -52,11 +53,11 @@ impl Fleet {
 
     /// A fleet with the initial members 1 to `size`, and further nodes.
     pub fn with_joiners(size: u64, joiners: u64) -> Self {
-        let listeners: Vec<_> = (0..size + joiners).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
-        let mut members: BTreeMap<u64, String> = (1..).zip(listeners.iter().map(address)).collect();
+        let ports: Vec<_> = (0..size + joiners).map(|_| reserve_port()).collect();
+        let address = |socket: &TcpSocket| socket.local_addr().unwrap().to_string();
+        let mut members: BTreeMap<u64, String> = (1..).zip(ports.iter().map(address)).collect();
         let joiners = members.split_off(&(size + 1));
-        Self { dirs: tempfile::tempdir().unwrap(), members, joiners, tuning: RaftTuning::default() }
+        Self { dirs: tempfile::tempdir().unwrap(), members, joiners, tuning: RaftTuning::default(), _ports: ports }
     }
 
     pub fn address(&self, id: u64) -> String {
@@ -92,6 +93,14 @@ impl Fleet {
         }
         nodes
     }
+}
+
+/// Keeps the system from giving a port to another socket while its node is down. The node can still listen on it.
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    socket
 }
 
 impl Running {
