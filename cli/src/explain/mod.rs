@@ -117,7 +117,7 @@ impl Entry {
             }
             None => {}
         }
-        if matches!(code, Code::SourceReaders | Code::PreexistingRecords) {
+        if rule.is_informational {
             sentences.push(format!("A switch mentions it at the check `{}`, and continues.", rule.check));
         } else if rule.if_failed != Effect::None {
             let Rule { check, if_failed, if_unknown, .. } = rule;

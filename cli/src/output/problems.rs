@@ -3,7 +3,7 @@
 use common::command;
 use common::plural::counted;
 use common::states::Severity;
-use proto::v1::{Problem, Route};
+use proto::v1::{CodedNote, GetStatusReply, Problem, Route};
 
 use super::sides::Sides;
 use super::{prose, units};
@@ -48,20 +48,28 @@ pub fn section(problems: &[Problem], routes: &[Route]) -> String {
     section
 }
 
-/// A section that begins with an empty line. Empty without notes.
-pub fn notes<'a>(notes: impl IntoIterator<Item = &'a String>, routes: &[Route]) -> String {
-    let line = |note: &String| {
-        let text = Sides::shared(&routes_of_note(note), routes).map_or_else(|| note.clone(), |sides| sides.name(note));
-        format!("{}\n", prose::wrap(&text, "  ", prose::terminal_width()))
+/// A note has neither a code nor routes if it reports no condition, or comes from an older leader.
+pub fn notes_of(status: &GetStatusReply) -> Vec<CodedNote> {
+    let note = |text: &String| {
+        let coded = status.coded_notes.iter().find(|coded| coded.text == *text);
+        coded.cloned().unwrap_or_else(|| CodedNote { text: text.clone(), ..CodedNote::default() })
     };
-    let lines: String = notes.into_iter().map(line).collect();
-    if lines.is_empty() { lines } else { format!("\nNotes\n{lines}") }
+    status.notes.iter().map(note).collect()
 }
 
-/// A note begins with its routes, as in `routes a, b (CODE): `.
-pub fn routes_of_note(note: &str) -> Vec<String> {
-    let subject = note.split_once(" (").and_then(|(subject, _)| subject.split_once(' '));
-    subject.into_iter().flat_map(|(_, names)| names.split(", ")).map(str::to_owned).collect()
+/// A section that begins with an empty line. Empty without notes.
+pub fn note_section(notes: &[CodedNote], routes: &[Route]) -> String {
+    if notes.is_empty() {
+        return String::new();
+    }
+    let text = |note: &CodedNote| match Sides::shared(&note.routes, routes) {
+        Some(sides) => sides.name(&note.text),
+        None => note.text.clone(),
+    };
+    let pointer = notes.iter().find(|note| !note.code.is_empty()).map(|note| explain(&note.code));
+    let width = prose::terminal_width();
+    let lines = Vec::from_iter(notes.iter().map(text).chain(pointer).map(|line| prose::wrap(&line, "  ", width)));
+    format!("\nNotes\n{}\n", lines.join("\n"))
 }
 
 pub fn with_cluster_names(problem: &Problem, routes: &[Route]) -> Problem {
@@ -110,10 +118,18 @@ mod tests {
     fn a_note_gets_the_cluster_names_that_its_routes_share() {
         let route =
             |name: &str| Route { name: name.into(), source: "west".into(), target: "east".into(), ..Route::default() };
-        let note = "routes a, b (target-wider): the target has more".to_owned();
-        assert_eq!(routes_of_note(&note), ["a", "b"]);
-        assert!(notes([&note], &[route("a"), route("b")]).ends_with(": cluster east has more\n"));
-        assert_eq!(notes([], &[]), "");
+        let text = "routes a, b (target-wider): the target has more".to_owned();
+        let coded = CodedNote { code: "target-wider".into(), text: text.clone(), routes: vec!["a".into(), "b".into()] };
+        let status = GetStatusReply {
+            notes: vec!["without a code".into(), text],
+            coded_notes: vec![coded],
+            ..GetStatusReply::default()
+        };
+        let section = note_section(&notes_of(&status), &[route("a"), route("b")]);
+        let lines = Vec::from_iter(section.lines().skip(2).map(str::trim));
+        assert_eq!(lines[..2], ["without a code", "routes a, b (target-wider): cluster east has more"]);
+        assert!(lines.last().unwrap().contains("replisome explain target-wider"), "{section}");
+        assert_eq!(note_section(&[], &[]), "");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use common::plural::{and_more, counted};
 use common::states::Severity;
-use proto::v1::{Delivery, GetStatusReply, ListRoutesRequest, ListTopicsRequest, Problem, Route};
+use proto::v1::{CodedNote, Delivery, GetStatusReply, ListRoutesRequest, ListTopicsRequest, Problem, Route};
 use serde::Serialize;
 
 use super::neighbours::{self, NeighbourRow};
@@ -81,7 +81,7 @@ impl RouteDetails {
             self.route.shown_state
         );
         page.push_str(&problems::section(&own, &status.routes));
-        page.push_str(&problems::notes(&notes, &status.routes));
+        page.push_str(&problems::note_section(&notes, &status.routes));
         let mut fields = self.progress(route);
         if !others.is_empty() {
             let count = counted(others.len(), "other problem");
@@ -99,12 +99,12 @@ impl RouteDetails {
     }
 
     /// Those of `status`, and what the check of the coverage has found since.
-    fn notes(&self, route: &Route, status: &GetStatusReply) -> Vec<String> {
-        let is_own = |note: &&String| problems::routes_of_note(note).contains(&route.name);
-        let mut notes = Vec::from_iter(status.notes.iter().filter(is_own).cloned());
+    fn notes(&self, route: &Route, status: &GetStatusReply) -> Vec<CodedNote> {
+        let mut notes = status.coded_notes.clone();
+        notes.retain(|note| note.routes.contains(&route.name));
         for finding in self.coverage.iter().flat_map(|coverage| &coverage.findings) {
-            if !notes.iter().any(|note| note.contains(finding)) {
-                notes.push(finding.clone());
+            if !notes.iter().any(|note| note.text.contains(finding)) {
+                notes.push(CodedNote { text: finding.clone(), ..CodedNote::default() });
             }
         }
         notes

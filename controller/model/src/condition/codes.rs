@@ -159,7 +159,7 @@ codes! {
     /// Another producer writes to a target topic.
     OtherProducer = "other-producer" => Rule::new(Topics, Warning).warns("writers"),
     /// A target topic had records before the route began. Groups that move skip them.
-    PreexistingRecords = "preexisting-records" => Rule::at_switch(Topics).warns("writers").remark(),
+    PreexistingRecords = "preexisting-records" => Rule::at_switch(Topics).warns("writers").informational(),
     /// The target has keys whose tombstones the source removed before they were copied.
     StaleKeys = "stale-keys" =>
         Rule::new(Topics, Critical).stops("tombstones", Risk::StaleKeys).needs(BothClusters).about_compaction()
@@ -231,7 +231,7 @@ codes! {
     /// Another route still writes the source.
     FedSource = "fed-source" => Rule::at_switch(Routes).stops("routes", Risk::FedSource),
     /// Other routes read the source, and get nothing while it is lost. Only a failover warns.
-    SourceReaders = "source-readers" => Rule::at_switch(Routes).warns("readers").in_failover(Effect::Warn).remark(),
+    SourceReaders = "source-readers" => Rule::at_switch(Routes).warns("readers").in_failover(Effect::Warn).informational(),
     /// The old source of a switch or failover has records that were never copied.
     StrandedRecords = "stranded-records" =>
         Rule::new(Topics, Critical).stops("stranded", Risk::StrandedRecords).rechecked(),

@@ -72,9 +72,19 @@ fn a_found_problem_stays_until_all_its_topics_have_a_result() {
 #[test]
 fn a_note_is_no_problem_and_routes_share_it() {
     let conditions = [on("a", Code::TargetWider), on("a", Code::TargetWider).on_route("s")];
-    assert_eq!(notes(&conditions), ["routes r, s (target-wider): topic a is wrong; mend it"]);
+    let [note] = &notes(&conditions)[..] else { panic!("not one note") };
+    assert_eq!(note.text, "routes r, s (target-wider): topic a is wrong; mend it");
     assert!(problems(&conditions).is_empty());
     assert!(notes(&[on("a", Code::CopiesDeleted)]).is_empty());
+}
+
+#[test]
+fn a_note_has_all_its_routes_although_its_text_names_only_some() {
+    let names = Vec::from_iter((10..22).map(|number| format!("r{number}")));
+    let conditions = Vec::from_iter(names.iter().map(|name| on("a", Code::TargetWider).on_route(name)));
+    let [note] = &notes(&conditions)[..] else { panic!("not one note") };
+    assert!(note.text.contains("r19 and 2 more"), "{}", note.text);
+    assert_eq!((note.code.as_str(), &note.routes), ("target-wider", &names));
 }
 
 #[test]

@@ -14,7 +14,11 @@ pub struct Note {
 impl Note {
     pub fn add_to(self, reply: &mut v1::ChangeReply) {
         if let Some(code) = self.code {
-            reply.coded_notes.push(v1::CodedNote { code: code.to_string(), text: self.text.clone() });
+            reply.coded_notes.push(v1::CodedNote {
+                code: code.to_string(),
+                text: self.text.clone(),
+                routes: Vec::new(),
+            });
         }
         reply.notes.push(self.text);
     }

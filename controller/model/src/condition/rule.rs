@@ -23,6 +23,8 @@ pub struct Rule {
     pub occasion: Occasion,
     /// Whether its line in a switch is worth reading even if the state is ok, because it names a limit or a next step.
     pub is_remark: bool,
+    /// Whether it only informs, so that a planned switch neither warns nor stops because of it.
+    pub is_informational: bool,
     /// Whether a switch ignores what a task has found, because it has a check of its own, even in a failover.
     pub is_rechecked: bool,
     /// While one of these clusters does not respond, a switch reports that, and not that this is unknown.
@@ -98,6 +100,7 @@ impl Rule {
             in_failover: Effect::None,
             occasion: Occasion::Any,
             is_remark: false,
+            is_informational: false,
             is_rechecked: false,
             needs: Needs::Nothing,
             is_about_compaction: false,
@@ -117,6 +120,10 @@ impl Rule {
 
     pub const fn remark(self) -> Self {
         Self { is_remark: true, ..self }
+    }
+
+    pub const fn informational(self) -> Self {
+        Self { is_informational: true, ..self.remark() }
     }
 
     pub const fn rechecked(self) -> Self {

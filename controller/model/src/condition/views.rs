@@ -114,7 +114,7 @@ pub fn problems(conditions: &[Condition]) -> Vec<v1::Problem> {
 }
 
 /// The notes of `status`. Routes with the same text share one.
-pub fn notes(conditions: &[Condition]) -> Vec<String> {
+pub fn notes(conditions: &[Condition]) -> Vec<v1::CodedNote> {
     let mut by_code = BTreeMap::<Code, BTreeMap<String, BTreeSet<&String>>>::new();
     for condition in conditions.iter().filter(|condition| condition.is_note()) {
         let texts = by_code.entry(condition.code).or_default();
@@ -124,7 +124,11 @@ pub fn notes(conditions: &[Condition]) -> Vec<String> {
     for (code, texts) in by_code {
         let note = |routes: BTreeSet<&String>, text: &str| {
             let noun = if routes.len() == 1 { "route" } else { "routes" };
-            format!("{noun} {} ({code}): {text}", listed(routes))
+            v1::CodedNote {
+                code: code.to_string(),
+                text: format!("{noun} {} ({code}): {text}", listed(&routes)),
+                routes: routes.into_iter().cloned().collect(),
+            }
         };
         let mut texts = texts.into_iter();
         notes.extend(texts.by_ref().take(NOTES_MAX).map(|(text, routes)| note(routes, &text)));

@@ -144,6 +144,7 @@ pub fn survey(leading: &Leadership) -> Survey {
     rolling::add_lags(&state, &slow, &mut conditions);
     let count =
         |condition: PartitionState| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
+    let coded_notes = condition::notes(&conditions);
     let page = v1::GetStatusReply {
         fleet: state.fleet().to_string(),
         led: true,
@@ -153,7 +154,8 @@ pub fn survey(leading: &Leadership) -> Survey {
         routes,
         partitions: PartitionState::ALL.iter().copied().map(count).chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
         rebalance: Some(rebalance::state(&state)),
-        notes: format::note(&state).into_iter().chain(condition::notes(&conditions)).collect(),
+        notes: format::note(&state).into_iter().chain(coded_notes.iter().map(|note| note.text.clone())).collect(),
+        coded_notes,
         ..v1::GetStatusReply::default()
     };
     Survey { page, conditions, topics: sums, throttled, unused: clusters::unused(&state) }
