@@ -50,7 +50,8 @@ fn a_failback_stops_for_a_group_that_would_read_recovered_records() {
 
     let refused =
         sites.expect("route switch r-back", 4, &[slow, "offset 100 of laggard-orders", "--accept repeated-records"]);
-    assert!(!refused.stderr.rsplit("error:").next().unwrap().contains(replaying), "{refused}");
+    let mut obstacles = refused.stderr.lines().filter(|line| line.ends_with("[repeated-records]"));
+    assert!(obstacles.next().is_some_and(|line| !line.contains(replaying)) && obstacles.next().is_none(), "{refused}");
     assert_eq!(sites.consume(East, slow, topic, 60).len(), 60);
     sites.ok("route switch r-back");
     assert_eq!(sites.unread(West, slow, topic), new);
