@@ -68,6 +68,8 @@ impl Mistake {
         let can_be_absent = !choices.has(Aggregate) || choices.has(NoGroups);
         // A route neither deletes nor reports the purged copies of its predecessor.
         let can_be_absent = can_be_absent && !choices.has_any(PURGES);
+        // A new route waits for the operator if the target has given the copies other timestamps.
+        let can_be_absent = can_be_absent && !(choices.has(LogAppendTime) && choices.has(BothDirections));
         // Another start counts only for the topics that a route finds when it is added.
         let can_start_empty = choices.has(StartEarliest) && !choices.has_any(&[Aggregate, Provenance]);
         match self {

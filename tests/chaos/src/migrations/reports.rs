@@ -6,7 +6,7 @@ use std::fmt;
 
 use super::choices::Choice::*;
 use super::choices::{COMPACTING, Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING, TWO_WRITERS};
-use super::mistakes::Mistake::{AddAgain, MisspeltTopic};
+use super::mistakes::Mistake::{AddAgain, MisspeltTopic, PruneAfterTopicSwitch};
 use super::mistakes::{MATCHING_NO_TOPIC, REDEPLOYMENTS};
 use super::model::Consumer::{External, Group, Mover, Newcomer};
 use super::model::Harm::{self, *};
@@ -71,6 +71,10 @@ const MEANINGS: &[Meaning] = &[
         choices.varies_any(SECOND_ROUTES) && !report.text.contains(&choices.group(Group))
     }),
     says("groups-diverged", "ahead at cluster east", |choices, _| choices.has(Drill)),
+    // The replaced route can have left the group behind a transaction marker, and the new one expects it before that marker.
+    says("groups-diverged", "ahead at cluster north", |choices, _| {
+        choices.has(SwitchAndReplaceRoute) && choices.has(Identical) && choices.is_transactional()
+    }),
     says("groups-repeat", "in different orders", |choices, _| choices.has(Rolling)).may(&[
         Interleaved(Group),
         Interleaved(Mover),
@@ -192,6 +196,10 @@ const MEANINGS: &[Meaning] = &[
     says("copying-failed", "out-of-range", |choices, _| choices.has(PurgeUncopied)),
     says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
     failed("topic-deleted", |choices, _| choices.has(DeletedTopic)),
+    // Once its other topic is switched, the route cannot tell a deleted topic from a source that has lost its data.
+    says("copying-waits", "topic-missing", |choices, _| {
+        choices.has(DeletedTopic) && choices.makes(PruneAfterTopicSwitch)
+    }),
     // Schemas.
     says(ANY_CODE, "so in context", |choices, report| {
         choices.has(CopyIntoContext) && report.text.contains(&choices.other_topic(Site::West))
