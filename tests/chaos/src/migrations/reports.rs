@@ -126,7 +126,8 @@ const MEANINGS: &[Meaning] = &[
     }),
     failed("copies-incomplete", |choices, report| {
         choices.makes_any(REDEPLOYMENTS) && lacks_first_records(choices, report)
-    }),
+    })
+    .may(&[MissingKey]),
     // The contents of topics.
     says("event", "the source has other records than the target", compacts_during_fault).may(COPIED_TWICE),
     says("event", "the source lacks records that the target has", compacts_during_fault).may(COPIED_TWICE),

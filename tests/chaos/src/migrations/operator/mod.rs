@@ -98,12 +98,14 @@ impl Operator<'_> {
         Ok(notes(Route::MAIN, &output))
     }
 
-    /// Returns the notes.
+    /// Returns the notes when the topic is rolling. Until then, a move is refused for the records that west has got.
     pub fn add_dead_letters(&mut self) -> Result<Vec<Report>> {
         let route = Route::MAIN.reverse();
         let [topic, copy] =
             [route.source, route.target].map(|site| self.choices.side_topic(SideTopic::DeadLetters, site));
         let output = self.run(&format!("topic add --route {} {topic} --target {copy}", self.name(route)), &[])?;
+        let command = format!("topic list --route {}", self.name(Route::MAIN));
+        self.query_until(&command, |rows| items(rows).iter().any(|row| row["topic"] == copy))?;
         Ok(notes(route, &output))
     }
 
