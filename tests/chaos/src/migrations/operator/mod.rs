@@ -98,7 +98,7 @@ impl Operator<'_> {
         Ok(notes(Route::MAIN, &output))
     }
 
-    /// Returns the notes when the topic is rolling. Until then, a move is refused for the records that west has got.
+    /// Returns the notes when the topic is rolling. It would stay one-way if a producer at west came before the first copy.
     pub fn add_dead_letters(&mut self) -> Result<Vec<Report>> {
         let route = Route::MAIN.reverse();
         let [topic, copy] =
