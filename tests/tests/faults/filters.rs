@@ -114,7 +114,10 @@ fn only_a_filter_that_drops_all_records_of_a_topic_is_a_finding() {
     wait_for_counts(&fleet, route, 1, 2_205);
     fleet.kill_controllers();
     fleet.start_controllers();
-    assert_eq!(fleet.wait_for_codes(&[DROPS_ALL])[0]["topics"], json!([quoted.name]));
+    // Until the controllers have stored the one copy, the filter seems to keep nothing, and then a small topic counts too.
+    wait::until_true("only the topic with quoted values is a finding", TIMEOUT, || {
+        fleet.wait_for_codes(&[DROPS_ALL])[0]["topics"] == json!([quoted.name])
+    });
     wait_for_counts(&fleet, route, 1, 2_205);
     let described = wait::until("the number is exact", TIMEOUT, || {
         Some(fleet.ok(&["route", "describe", route]).stdout).filter(|text| !text.contains("up to 2,205"))

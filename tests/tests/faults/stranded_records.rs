@@ -362,7 +362,7 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
 
     // Short transactions at the target are no finding, however old their timestamps are.
     let dry_run = thread::scope(|scope| {
-        let dry_run = scope.spawn(|| fleet.cli(&["route", "switch", "r", "--dry-run"]));
+        let dry_run = scope.spawn(|| fleet.cli(&["route", "switch", "r", "--dry-run", "--all"]));
         while !dry_run.is_finished() {
             producer.begin();
             producer.send_all(plain, &[NewRecord { timestamp, ..numbered(0, 0) }]);
