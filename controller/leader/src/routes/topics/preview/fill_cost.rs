@@ -17,7 +17,8 @@ use crate::routes::topics::selection::describe;
 use crate::routes::topics::settings::read::settings;
 use crate::routes::topics::view::RouteView;
 
-/// Offsets per second of one broker, rounded down (`docs/benchmarks.md`).
+/// Offsets per second of one broker on cores of 2 GHz, in the benchmark `identical-offsets`. Faster cores reach three
+/// times as many.
 const FILLERS_PER_SECOND: u64 = 3_500_000;
 const MARKERS_PER_SECOND: u64 = 30_000;
 
