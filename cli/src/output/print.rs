@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use clap::ValueEnum;
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
 use common::printable;
-use proto::v1::ChangeReply;
+use proto::v1::{ChangeReply, CodedNote};
 use serde::Serialize;
 
 use super::failure::{Exit, Failure};
-use super::prose;
+use super::{problems, prose};
 use crate::output;
 
 /// The output format.
@@ -98,11 +98,8 @@ struct ChangeNote {
 
 impl Changed {
     fn of(reply: &ChangeReply) -> Self {
-        let note = |text: &String| {
-            let coded = reply.coded_notes.iter().find(|coded| coded.text == *text);
-            ChangeNote { code: coded.map(|coded| coded.code.clone()), text: text.clone() }
-        };
-        let notes = reply.notes.iter().map(note).collect();
+        let note = |CodedNote { code, text, .. }| ChangeNote { code: (!code.is_empty()).then_some(code), text };
+        let notes = problems::all_notes(&reply.notes, &reply.coded_notes).into_iter().map(note).collect();
         Self { revision: reply.revision, existed: reply.existed, coverage: reply.coverage.clone(), notes }
     }
 }

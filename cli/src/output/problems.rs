@@ -3,7 +3,7 @@
 use common::command;
 use common::plural::counted;
 use common::states::Severity;
-use proto::v1::{CodedNote, GetStatusReply, Problem, Route};
+use proto::v1::{CodedNote, Problem, Route};
 
 use super::sides::Sides;
 use super::{prose, units};
@@ -49,12 +49,12 @@ pub fn section(problems: &[Problem], routes: &[Route]) -> String {
 }
 
 /// A note has neither a code nor routes if it reports no condition, or comes from an older leader.
-pub fn notes_of(status: &GetStatusReply) -> Vec<CodedNote> {
+pub fn all_notes(texts: &[String], coded_notes: &[CodedNote]) -> Vec<CodedNote> {
     let note = |text: &String| {
-        let coded = status.coded_notes.iter().find(|coded| coded.text == *text);
+        let coded = coded_notes.iter().find(|coded| coded.text == *text);
         coded.cloned().unwrap_or_else(|| CodedNote { text: text.clone(), ..CodedNote::default() })
     };
-    status.notes.iter().map(note).collect()
+    texts.iter().map(note).collect()
 }
 
 /// A section that begins with an empty line. Empty without notes.
@@ -120,12 +120,8 @@ mod tests {
             |name: &str| Route { name: name.into(), source: "west".into(), target: "east".into(), ..Route::default() };
         let text = "routes a, b (target-wider): the target has more".to_owned();
         let coded = CodedNote { code: "target-wider".into(), text: text.clone(), routes: vec!["a".into(), "b".into()] };
-        let status = GetStatusReply {
-            notes: vec!["without a code".into(), text],
-            coded_notes: vec![coded],
-            ..GetStatusReply::default()
-        };
-        let section = note_section(&notes_of(&status), &[route("a"), route("b")]);
+        let notes = all_notes(&["without a code".into(), text], &[coded]);
+        let section = note_section(&notes, &[route("a"), route("b")]);
         let lines = Vec::from_iter(section.lines().skip(2).map(str::trim));
         assert_eq!(lines[..2], ["without a code", "routes a, b (target-wider): cluster east has more"]);
         assert!(lines.last().unwrap().contains("replisome explain target-wider"), "{section}");

@@ -22,7 +22,8 @@ const INDENT: u16 = 2;
 pub fn page(status: &GetStatusReply, shows_all: bool, time: String) -> String {
     let mut page = format!("{}\n", verdict(status));
     page.push_str(&problems::section(&status.problems, &status.routes));
-    page.push_str(&problems::note_section(&problems::notes_of(status), &status.routes));
+    let notes = problems::all_notes(&status.notes, &status.coded_notes);
+    page.push_str(&problems::note_section(&notes, &status.routes));
     page.push_str(&table::<RouteRow, _>("Routes", &status.routes));
     if shows_all || !status.led {
         page.push_str(&table::<ControllerRow, _>("Controllers", &status.controllers));
