@@ -48,4 +48,4 @@ grep -q 'class="worker-[0-9] waiting"' "$work/route.html" || { echo "the page ne
 
 mkdir -p docs/images
 picture fleet 1010
-picture route 730
+picture route 815
