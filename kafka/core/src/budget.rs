@@ -5,9 +5,6 @@
 //!   allowed   the least of:  this connection's share of the memory, the broker's quota, the route's rate limit
 //!   size      the lesser of both, but always one whole batch
 //! ```
-//!
-//! Larger requests do not help over a long link: with 8 MiB for each partition instead of 4, the benchmark `read-150ms`
-//! is slower and needs more CPU time.
 
 use std::time::Duration;
 
@@ -86,8 +83,8 @@ impl Budget {
 
 impl FetchSize {
     /// The limit of a partition whose read has its own limit, and whose next batch has this size.
-    pub fn of_partition(self, bytes_max: Option<usize>, batch_bytes: usize) -> usize {
-        self.partition_bytes_max.min(bytes_max.unwrap_or(usize::MAX).max(batch_bytes))
+    pub fn of_partition(self, bytes_max: usize, batch_bytes: usize) -> usize {
+        self.partition_bytes_max.min(bytes_max.max(batch_bytes))
     }
 }
 
@@ -146,7 +143,8 @@ mod tests {
     #[test]
     fn a_quota_limits_the_request_and_a_rate_limit_only_its_partition() {
         assert_eq!(kib(BUDGET, Demand { quota: Some(1 << 20), ..Demand::default() }), (256, 256));
-        let of_partition = |rate: Option<u64>| BUDGET.size(far()).of_partition(rate.map(fetch_bytes_at_rate), 0) >> 10;
+        let of_partition =
+            |rate: Option<u64>| BUDGET.size(far()).of_partition(rate.map_or(usize::MAX, fetch_bytes_at_rate), 0) >> 10;
         assert_eq!([None, Some(1 << 20), Some(1)].map(of_partition), [8 << 10, 256, 64]);
     }
 
@@ -155,6 +153,6 @@ mod tests {
         let budget = Budget { configured: FetchSize { bytes_max: 2 << 10, partition_bytes_max: 1 << 10 }, ..BUDGET };
         assert_eq!(kib(budget, far()), (2, 1));
         let size = budget.size(Demand { quota: Some(1), batch_bytes: 30 << 20, ..far() });
-        assert_eq!((size.bytes_max, size.of_partition(Some(1), 30 << 20)), (30 << 20, 30 << 20));
+        assert_eq!((size.bytes_max, size.of_partition(1, 30 << 20)), (30 << 20, 30 << 20));
     }
 }

@@ -14,8 +14,7 @@ use std::time::Duration;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
-use kafka_core::budget::fetch_bytes_at_rate;
-use kafka_core::client::batches::{BatchClient, Event as Response};
+use kafka_core::client::batches::{BatchClient, Event as Response, FetchLimits};
 use kafka_core::client::record::PartitionIndex;
 use tokio::time::Instant;
 
@@ -131,7 +130,7 @@ impl<C: BatchClient> BatchLane<C> {
                 Request::Write(id, batch) => self.client.write(id, partition.topic_partition(Side::Target), batch),
                 Request::FetchAtRate(id, position, rate) => {
                     let source = partition.topic_partition(Side::Source);
-                    self.client.fetch_up_to(id, Side::Source, source, position, fetch_bytes_at_rate(rate))
+                    self.client.fetch_up_to(id, Side::Source, source, position, FetchLimits::at_rate(rate))
                 }
                 Request::LogOperation(id, operation) => {
                     self.client.send_log_operation(id, partition.topic_partition(Side::Target), operation)

@@ -9,6 +9,7 @@ use common::offsets::LeaderEpoch;
 use common::reason::Side;
 
 use crate::batch::{Aborted, Codec, SequencedBatch};
+use crate::budget::fetch_bytes_at_rate;
 use crate::error::Error;
 
 /// Identifies one fetch, write or log operation of one partition; it is not a Kafka correlation id. The caller chooses
@@ -27,14 +28,14 @@ pub trait BatchClient: Send {
     /// response the client fetches again, without a time limit; see `delay`.
     fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
 
-    /// Like `fetch`, but requests only about this many bytes. The response has more if its first batch needs that.
+    /// Like `fetch`, but within these limits.
     fn fetch_up_to(
         &mut self,
         request_id: RequestId,
         side: Side,
         partition: &TopicPartition,
         from: FetchPosition,
-        _bytes: usize,
+        _limits: FetchLimits,
     ) {
         self.fetch(request_id, side, partition, from);
     }
@@ -45,6 +46,9 @@ pub trait BatchClient: Send {
 
     /// Cancels a fetch.
     fn cancel(&mut self, request_id: RequestId);
+
+    /// Drops the batches that were fetched ahead of the caller, and closes the connections for them.
+    fn stop_reading_ahead(&mut self) {}
 
     /// Sends a batch to the target. One `Written` event follows. Batches of one partition arrive in the order of these
     /// calls.
@@ -137,6 +141,28 @@ pub struct FetchPosition {
     pub leader_epoch: Option<LeaderEpoch>,
     /// Whether the fetch completes without batches at the end of the partition. Otherwise, it waits for the next batch.
     pub returns_at_end: bool,
+}
+
+/// How much a client may fetch for one partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct FetchLimits {
+    /// The size of the result. It has more if its first batch needs that.
+    pub response_bytes: usize,
+    /// The client may fetch the following batches in advance, until it has this many bytes of all partitions of the
+    /// cluster. The offsets in a result can then be some seconds older than the call.
+    pub ahead_bytes: usize,
+    /// The caller needs no batch from this offset on. A fetch that returns at the end is ahead only with such a limit.
+    pub ahead_until: i64,
+}
+
+impl FetchLimits {
+    pub const NONE: Self = Self { response_bytes: usize::MAX, ahead_bytes: usize::MAX, ahead_until: i64::MAX };
+
+    /// The limits under a rate limit. The client may be ahead by what the rate allows in a second.
+    pub fn at_rate(bytes_per_second: u64) -> Self {
+        let ahead_bytes = usize::try_from(bytes_per_second).unwrap_or(usize::MAX);
+        Self { response_bytes: fetch_bytes_at_rate(bytes_per_second), ahead_bytes, ..Self::NONE }
+    }
 }
 
 /// The result of a request.

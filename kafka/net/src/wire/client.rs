@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_core::batch::{Codec, SequencedBatch};
-use kafka_core::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId};
+use kafka_core::client::batches::{BatchClient, Event, FetchLimits, FetchPosition, LogOperation, RequestId};
 use kafka_core::error::Error;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{Receiver, channel};
@@ -171,10 +171,10 @@ impl BatchClient for WireBatchClient {
         side: Side,
         partition: &TopicPartition,
         position: FetchPosition,
-        bytes: usize,
+        limits: FetchLimits,
     ) {
         let mut read = Read::new(partition.clone(), position);
-        read.bytes_max = Some(bytes);
+        read.limits = limits;
         self.cluster(side).read(request_id, read);
     }
 
@@ -185,6 +185,14 @@ impl BatchClient for WireBatchClient {
     fn cancel(&mut self, request_id: RequestId) {
         self.source.cancel(request_id);
         self.target.cancel(request_id);
+    }
+
+    fn stop_reading_ahead(&mut self) {
+        let had_connections = [self.source.read_ahead.stop(), self.target.read_ahead.stop()].contains(&true);
+        if had_connections {
+            // A socket is closed only when its task runs.
+            self.runtime.as_ref().expect("it is not dropped").block_on(tokio::task::yield_now());
+        }
     }
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch) {

@@ -8,8 +8,9 @@
 
 use bytes::{Buf, Bytes, TryGetError};
 use kafka_core::batch::Aborted;
+use kafka_core::client::batches::Fetched;
 
-use super::messages::FETCH_WITH_TOPIC_IDS;
+use super::messages::{FETCH_WITH_TOPIC_IDS, IsolationLevel};
 
 /// The first version with compact lengths and tagged fields.
 const FLEXIBLE: i16 = 12;
@@ -40,6 +41,24 @@ pub(super) struct PartitionResponse {
     /// Whether the response has a diverging epoch, which means that the broker's log was truncated.
     pub has_diverging_epoch: bool,
     pub batches: Bytes,
+}
+
+impl PartitionResponse {
+    /// The end of the readable offsets. A broker that does not support transactions may return no last stable offset.
+    pub(super) fn end_offset(&self, isolation_level: IsolationLevel) -> i64 {
+        let ends_at_last_stable = isolation_level == IsolationLevel::ReadCommitted && self.last_stable_offset >= 0;
+        if ends_at_last_stable { self.last_stable_offset } else { self.high_watermark }
+    }
+
+    pub(super) fn into_fetched(self, isolation_level: IsolationLevel) -> Fetched {
+        let last_stable_offset = self.end_offset(isolation_level);
+        Fetched {
+            batches: self.batches,
+            aborted: self.aborted,
+            log_start_offset: self.log_start_offset,
+            last_stable_offset,
+        }
+    }
 }
 
 /// Why a response cannot be decoded.

@@ -254,7 +254,7 @@ pub(super) fn fetch<'a>(
             .with_last_fetched_epoch(last_fetched_epoch.map_or(-1, |epoch| epoch.0))
             .with_current_leader_epoch(read.current_leader_epoch)
             // The read's own limit lowers this maximum, but not below the known size of the next batch.
-            .with_partition_max_bytes(size.of_partition(read.bytes_max, read.batch_bytes) as i32)
+            .with_partition_max_bytes(size.of_partition(read.limits.response_bytes, read.batch_bytes) as i32)
     };
     // The version decides whether the id or the name is sent.
     let reads = Vec::from_iter(reads);

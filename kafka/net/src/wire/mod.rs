@@ -33,6 +33,7 @@ mod messages;
 mod metadata_connection;
 mod quiet;
 mod quota;
+mod read_ahead;
 mod reads;
 mod remote_reads;
 mod sasl;

@@ -45,10 +45,15 @@ impl Quota {
             Some(sample) => sample.bytes += bytes,
             None => self.samples.push_back(Sample { started_at: now, bytes }),
         }
+        self.reserve(bytes, sent_at);
+    }
+
+    /// Delays the next request by the time that this one takes at the paced rate.
+    pub(super) fn reserve(&mut self, bytes: usize, sent_at: Instant) {
         if let Some(pace) = &mut self.pace {
             let transfer_time =
                 Duration::try_from_secs_f64(bytes as f64 / pace.bytes_per_second).unwrap_or(Duration::ZERO);
-            pace.backlog_resumes_at = sent_at + transfer_time.min(WINDOW_DURATION);
+            pace.backlog_resumes_at = pace.backlog_resumes_at.max(sent_at + transfer_time.min(WINDOW_DURATION));
         }
     }
 

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use common::ids::{TopicId, TopicPartition};
 use kafka_core::batch::HEADER_BYTES;
-use kafka_core::client::batches::{FetchPosition, Fetched, RequestId, empty_responses_message};
+use kafka_core::client::batches::{FetchLimits, FetchPosition, Fetched, RequestId, empty_responses_message};
 use kafka_core::error::{Error, ErrorKind};
 use kafka_protocol::ResponseError;
 
@@ -73,8 +73,7 @@ pub(super) struct Read {
     pub partition_state: PartitionState,
     /// The size of the next batch, if a response contained only a part of it.
     pub batch_bytes: usize,
-    /// The caller's limit for the batches of one response.
-    pub bytes_max: Option<usize>,
+    pub limits: FetchLimits,
     /// Set while something other than a lack of new records keeps the read from completing.
     pub delay: Option<ReadDelay>,
     /// The index of the Fetch request since which this read waits to be listed first.
@@ -264,7 +263,7 @@ impl Read {
             topic_missing_since: None,
             partition_state: PartitionState::default(),
             batch_bytes: 0,
-            bytes_max: None,
+            limits: FetchLimits::NONE,
             delay: None,
             skipped_since: None,
             empty_responses: 0,
@@ -328,17 +327,20 @@ impl Read {
 
     /// Whether the read replicates under a rate limit. The limit of a read that returns at the end is only an estimate.
     pub(super) fn is_rate_limited(&self) -> bool {
-        self.bytes_max.is_some() && !self.position.returns_at_end
+        self.limits.response_bytes < usize::MAX && !self.position.returns_at_end
+    }
+
+    /// Whether its batches may be fetched in advance. A caller that looks for the end needs the latest response.
+    pub(super) fn may_read_ahead(&self) -> bool {
+        let looks_for_end = self.position.returns_at_end && self.limits.ahead_until == i64::MAX;
+        self.position.offset < self.limits.ahead_until && !looks_for_end
     }
 
     /// Raises an estimated limit after a response that had room for it, but no records of this partition. Kafka omits a
     /// first batch above the limit without stating its size, except for one partition of each response.
     pub(super) fn raise_limit(&mut self, unused_bytes: usize) {
-        if let Some(bytes_max) = &mut self.bytes_max
-            && self.position.returns_at_end
-            && *bytes_max <= unused_bytes
-        {
-            *bytes_max = bytes_max.saturating_mul(LIMIT_GROWTH);
+        if self.position.returns_at_end && self.limits.response_bytes <= unused_bytes {
+            self.limits.response_bytes = self.limits.response_bytes.saturating_mul(LIMIT_GROWTH);
         }
     }
 
@@ -379,9 +381,7 @@ impl Read {
         {
             return Outcome::PreferredReplica(replica);
         }
-        // A broker that does not support transactions may return no last stable offset.
-        let ends_at_last_stable = info.isolation_level == IsolationLevel::ReadCommitted && data.last_stable_offset >= 0;
-        let end = if ends_at_last_stable { data.last_stable_offset } else { data.high_watermark };
+        let end = data.end_offset(info.isolation_level);
         self.partition_state.end_offset = Some(end);
         self.partition_state.high_watermark = Some(data.high_watermark);
         self.partition_state.updated_at = Some(info.now);
@@ -391,9 +391,9 @@ impl Read {
         self.partition_state.broker_time = info.broker_time;
         self.partition_state.update_quiet_state(self.lag() != 0, info.now);
         let batch_bytes = first_batch_bytes(&data.batches);
-        let PartitionResponse { log_start_offset, aborted, batches, .. } = data;
-        if batches.len() >= batch_bytes {
-            return Outcome::Done(Ok(Fetched { batches, aborted, log_start_offset, last_stable_offset: end }));
+        let log_start_offset = data.log_start_offset;
+        if data.batches.len() >= batch_bytes {
+            return Outcome::Done(Ok(data.into_fetched(info.isolation_level)));
         }
         if self.lag() > 0 || end < 0 {
             self.batch_bytes = self.batch_bytes.max(batch_bytes);

@@ -173,10 +173,10 @@ fn only_an_estimated_limit_grows_for_an_oversized_batch_and_only_if_the_response
     for (returns_at_end, unused_bytes, expected) in [(true, 2_000, 16_000), (true, 1_999, 2_000), (false, 2_000, 2_000)]
     {
         let mut read = read(0, 5, returns_at_end);
-        read.bytes_max = Some(2_000);
+        read.limits.response_bytes = 2_000;
         read.outcome(partition_response(0, 10), info(1, true, Instant::now()));
         read.raise_limit(unused_bytes);
-        assert_eq!(read.bytes_max, Some(expected));
+        assert_eq!(read.limits.response_bytes, expected);
         assert!(read.delay.is_none() && read.paused_until.is_none(), "it is fetched again at once");
     }
 }

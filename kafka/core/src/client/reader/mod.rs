@@ -123,6 +123,7 @@ impl Reader {
             if has_room && let Some((index, search)) = waiting.next() {
                 active.push(self.track(index, search));
             } else if active.is_empty() {
+                self.scheduler.borrow_mut().end_run();
                 return results.into_values().collect();
             } else {
                 self.scheduler.borrow_mut().advance();

@@ -22,7 +22,9 @@ use super::sizes::BatchSizes;
 use super::stalls::Stalls;
 use crate::batch::Batch;
 use crate::budget::{RATE_INTERVAL, fetch_bytes_at_rate};
-use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, empty_responses_message};
+use crate::client::batches::{
+    BatchClient, Event, FetchLimits, FetchPosition, Fetched, RequestId, empty_responses_message,
+};
 use crate::error::{Error, ErrorKind};
 
 const ACTIVE_SEARCHES_MAX: usize = 4_096;
@@ -139,6 +141,10 @@ impl Scheduler {
     pub fn start_run(&mut self, budget: Budget) {
         self.started_at = Instant::now();
         self.run = RunState { budget, ..RunState::default() };
+    }
+
+    pub fn end_run(&mut self) {
+        self.client.stop_reading_ahead();
     }
 
     pub fn memory_limit(&self) -> usize {
@@ -336,12 +342,23 @@ impl Scheduler {
         total / self.run.searches.len().max(self.reads.len().div_ceil(2)).max(1)
     }
 
+    /// How much the client may fetch in advance from each side: half of the memory and the bytes that the run has left.
+    fn ahead_bytes(&self) -> usize {
+        let Budget { bytes, rate, .. } = self.run.budget;
+        let remaining = usize::try_from(bytes.saturating_sub(self.run.fetched_bytes)).unwrap_or(usize::MAX);
+        let at_rate = rate.map_or(FetchLimits::NONE, FetchLimits::at_rate).ahead_bytes;
+        self.memory_limit().saturating_sub(self.used_memory()).min(remaining).min(at_rate) / 2
+    }
+
     fn send(&mut self, id: ReadId, bytes: usize) {
+        let ahead_bytes = self.ahead_bytes();
         let Some(read) = self.reads.get_mut(&id) else { return };
         self.last_id += 1;
         let request_id = RequestId(self.last_id);
         let position = FetchPosition { offset: read.request.offsets.start, leader_epoch: None, returns_at_end: true };
-        self.client.fetch_up_to(request_id, read.request.side, &read.request.partition, position, bytes);
+        let ahead_until = if read.request.returns_at_end { i64::MAX } else { read.request.offsets.end };
+        let limits = FetchLimits { response_bytes: bytes, ahead_bytes, ahead_until };
+        self.client.fetch_up_to(request_id, read.request.side, &read.request.partition, position, limits);
         read.fetch = Some(SentFetch { request_id, bytes, sent_at: self.run.clock });
         self.in_flight.insert(request_id, id);
         self.requested_bytes += bytes;

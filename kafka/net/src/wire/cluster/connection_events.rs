@@ -16,6 +16,7 @@ use super::{Cluster, RACK_PAUSE};
 use crate::wire::broker::{InFlightRequest, report_failed_writes};
 use crate::wire::connection::ConnectionEvent;
 use crate::wire::connection_selector::ChannelId;
+use crate::wire::read_ahead::Transfer;
 
 impl Cluster {
     /// Handles an event of a connection. Events of connections that were closed in the meantime are ignored.
@@ -31,7 +32,10 @@ impl Cluster {
             return;
         }
         let entry = self.channels.iter_mut().find(|(_, channel)| channel.connection.has_id(connection_id));
-        let Some((&channel_id, channel)) = entry else { return };
+        let Some((&channel_id, channel)) = entry else {
+            self.read_ahead.on_event(connection_id, event, &self.context, now);
+            return;
+        };
         match event {
             ConnectionEvent::Opened { versions, round_trip, .. } => {
                 channel.round_trip = round_trip;
@@ -67,7 +71,11 @@ impl Cluster {
         let Some(request) = channel.in_flight.remove(&correlation_id) else { return Ok(()) };
         match request {
             InFlightRequest::Fetch(fetch) => {
+                let bytes = response.len();
                 let finished = channel.on_fetch_response(&fetch, response, isolation_level, first_byte_at, now)?;
+                let duration = now.saturating_duration_since(first_byte_at);
+                let transfer = Transfer { bytes, round_trip: channel.round_trip, duration };
+                self.spread_backlogs(channel_id, &finished, transfer, now);
                 self.on_finished_reads(channel_id, finished, now, events);
                 Ok(())
             }
@@ -104,6 +112,7 @@ impl Cluster {
     /// client falls back to fewer.
     fn on_connect_error(&mut self, channel_id: ChannelId, error: Error, now: Instant, events: &mut VecDeque<Event>) {
         let broker = channel_id.broker;
+        self.read_ahead.give_up(broker, now);
         if channel_id.is_quiet() {
             self.give_up_quiet_connection(broker, now);
             return;

@@ -15,6 +15,7 @@ use kafka_core::client::batches::{Event, RequestId};
 use super::{Cluster, RACK_PAUSE};
 use crate::wire::broker::LookupKind;
 use crate::wire::connection_selector::ChannelId;
+use crate::wire::read_ahead::Transfer;
 use crate::wire::reads::{FinishedRead, Outcome, Read};
 
 impl Cluster {
@@ -62,6 +63,30 @@ impl Cluster {
                     self.channel(ChannelId::main(broker)).queue_lookup(request_id, read, LookupKind::LogStart);
                 }
                 Outcome::Done(Err(error)) => events.push_back(Event::Fetched { request_id, outcome: Err(error) }),
+            }
+        }
+    }
+
+    /// Gives the backlogs of a far cluster more connections, after a response has shown them.
+    pub(super) fn spread_backlogs(
+        &mut self,
+        channel_id: ChannelId,
+        finished: &[FinishedRead],
+        transfer: Transfer,
+        now: Instant,
+    ) {
+        if !self.selector.is_far() {
+            return;
+        }
+        let channel = self.channels.get_mut(&channel_id).expect("channels are never removed");
+        for FinishedRead { read, outcome, .. } in finished {
+            if let Outcome::Done(Ok(fetched)) = outcome {
+                self.read_ahead.on_fetched((channel_id.broker, &channel.address), read, fetched, transfer, now);
+            }
+        }
+        if channel_id == ChannelId::main(channel_id.broker) {
+            for (request_id, read) in Vec::from_iter(channel.reads.extract_if(.., |_, read| read.has_backlog())) {
+                self.route_read(request_id, read);
             }
         }
     }

@@ -49,11 +49,15 @@ use super::connection::ConnectionContext;
 use super::connection_selector::{ChannelId, ConnectionSelector};
 use super::flow::{Flow, Priority};
 use super::metadata_connection::MetadataConnection;
+use super::read_ahead::ReadAhead;
 use super::reads::{PartitionState, Read};
 
 /// After a preferred read replica has failed, Fetch requests omit the rack for this long. Leaders keep returning that
 /// replica until it has left the in-sync replicas, after `replica.lag.time.max.ms`.
 const RACK_PAUSE: Duration = Duration::from_secs(30);
+/// `fetch.max.bytes` is half of the memory for responses, because their batches may have to be copied out. Ranges are
+/// small, so they can use all of it.
+const READ_AHEAD_MEMORY_FACTOR: usize = 2;
 
 #[derive(Debug)]
 pub(super) struct Cluster {
@@ -66,6 +70,8 @@ pub(super) struct Cluster {
     channels: BTreeMap<ChannelId, BrokerChannel>,
     /// Chooses which of a broker's channels a partition uses.
     pub selector: ConnectionSelector,
+    /// Serves the reads of partitions for which one connection is too slow.
+    pub read_ahead: ReadAhead,
     /// The reads and writes whose leader is not known.
     unrouted_reads: BTreeMap<RequestId, Read>,
     unrouted_writes: VecDeque<Write>,
@@ -113,8 +119,10 @@ impl Cluster {
             Side::Target => usize::MAX,
         };
         let metadata = MetadataConnection::new(&context.settings.bootstrap);
+        let read_ahead = ReadAhead::new(context.settings.fetch_size.bytes_max.saturating_mul(READ_AHEAD_MEMORY_FACTOR));
         Self {
             context,
+            read_ahead,
             leaders: BTreeMap::new(),
             failed_leader_epochs: BTreeMap::new(),
             channels: BTreeMap::new(),
@@ -134,9 +142,10 @@ impl Cluster {
 
     /// Sends all requests that can be sent. Returns when to call this again, if a request has to wait for a timer.
     pub(super) fn send(&mut self, now: Instant, events: &mut VecDeque<Event>) -> Option<Instant> {
-        let mut wake_at = self.request_metadata(now);
+        let ranges_due_at = self.send_ranges(now, events);
+        let mut wake_at = self.request_metadata(now).into_iter().chain(ranges_due_at).min();
         self.move_quiet_reads(now);
-        let Self { channels, context, last_connection_id, .. } = self;
+        let Self { channels, context, last_connection_id, read_ahead, .. } = self;
         let is_rack_paused = self.rack_paused_until.is_some_and(|until| until > now);
         let rack = if is_rack_paused { None } else { context.settings.rack.as_deref() };
         let busy_channels = channels.values().filter(|channel| !channel.reads.is_empty() && channel.quiet.is_none());
@@ -146,14 +155,20 @@ impl Cluster {
             connections: busy_channels.count(),
             requested_bytes: channels.values().map(BrokerChannel::requested_bytes).sum(),
         };
+        // Ordinary reads may always take half of the memory. The ranges then give way.
+        budget.requested_bytes += (read_ahead.bytes() / READ_AHEAD_MEMORY_FACTOR).min(budget.configured.bytes_max / 2);
         // With few partitions, fetches favour low latency. With many, they favour fewer requests.
         let partitions = channels.values().map(|channel| channel.reads.len()).sum();
         let priority = Priority::of(partitions, context.far_round_trip.unwrap_or_default());
         // A channel returns the reads that it cannot serve. They are routed again below.
         let mut returned_reads = Vec::new();
-        for channel in channels.values_mut() {
+        for (id, channel) in channels {
             // The budget of a channel counts only what the other channels have requested.
             budget.requested_bytes -= channel.requested_bytes();
+            budget.configured = context.settings.fetch_size;
+            if let Some(bytes) = read_ahead.partition_bytes_max(id.broker, now) {
+                budget.configured.partition_bytes_max = budget.configured.partition_bytes_max.min(bytes);
+            }
             let retry_at =
                 channel.send(last_connection_id, SendContext { context, budget, priority, rack, now }, events);
             budget.requested_bytes += channel.requested_bytes();
@@ -170,11 +185,23 @@ impl Cluster {
         wake_at
     }
 
+    /// Lets `read_ahead` use the memory that ordinary reads leave, and routes the reads that it returns.
+    fn send_ranges(&mut self, now: Instant, events: &mut VecDeque<Event>) -> Option<Instant> {
+        let memory = self.context.settings.fetch_size.bytes_max.min(self.free_bytes.unwrap_or(usize::MAX));
+        let requested_bytes: usize = self.channels.values().map(BrokerChannel::requested_bytes).sum();
+        let bytes_max = memory.saturating_sub(requested_bytes).saturating_mul(READ_AHEAD_MEMORY_FACTOR);
+        let wake_at = self.read_ahead.send(bytes_max, &mut self.last_connection_id, &self.context, now, events);
+        for (request_id, read) in std::mem::take(&mut self.read_ahead.returned_reads) {
+            self.route_read(request_id, read);
+        }
+        wake_at
+    }
+
     /// Returns until when the client may sleep without polling its sockets, so that one wake-up handles several
     /// responses. Returns `None` while a channel fetches a backlog (`Flow::Bulk`: its last response was large).
     pub(super) fn linger_until(&self, now: Instant) -> Option<Instant> {
         let has_backlog = |channel: &BrokerChannel| channel.is_fetching && channel.flow == Flow::Bulk;
-        if self.channels.values().any(has_backlog) {
+        if self.read_ahead.is_active() || self.channels.values().any(has_backlog) {
             return None;
         }
         self.channels.values().filter_map(|channel| channel.linger_until).filter(|until| *until > now).min()
@@ -195,7 +222,8 @@ impl Cluster {
     }
 
     pub(super) fn throttled_until(&self) -> Option<Instant> {
-        self.channels.values().filter_map(|channel| channel.connection.throttled_until).max()
+        let of_channels = self.channels.values().filter_map(|channel| channel.connection.throttled_until).max();
+        of_channels.max(self.read_ahead.throttled_until())
     }
 
     /// Returns a channel to a known broker. Channels other than the main one are created on first use.

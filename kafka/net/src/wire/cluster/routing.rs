@@ -27,6 +27,7 @@ impl Cluster {
 
     /// Starts a read that the caller has built.
     pub(in crate::wire) fn read(&mut self, request_id: RequestId, read: Read) {
+        let Some(read) = self.read_ahead.read(request_id, read) else { return };
         self.route_read(request_id, read);
         if self.unrouted_reads.contains_key(&request_id) {
             self.metadata.reset_backoff();
@@ -35,6 +36,7 @@ impl Cluster {
 
     pub(in crate::wire) fn cancel(&mut self, request_id: RequestId) {
         self.unrouted_reads.remove(&request_id);
+        self.read_ahead.cancel(request_id);
         for channel in self.channels.values_mut() {
             channel.reads.remove(&request_id);
             channel.lookups.remove(&request_id);
