@@ -164,6 +164,8 @@ pub struct Progress {
     /// With identical offsets: the number of offsets that must be filled at the target before the next record. Short
     /// gaps are not reported.
     pub offsets_to_fill: u64,
+    /// With identical offsets: whether the lag grows because gaps cannot be filled as fast as the source makes them.
+    pub gaps_too_slow: bool,
     /// A description of the latest event that affected identical offsets or schema ids.
     pub offsets_event: Option<String>,
     /// A report leaves out the pairs that are as in the previous one of its connection.
@@ -215,6 +217,7 @@ impl Progress {
             lost: None,
             offset_syncs: None,
             offsets_to_fill: 0,
+            gaps_too_slow: false,
             offsets_event: None,
             schema_ids: None,
         }

@@ -52,6 +52,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
         source_silent: true,
         source_throttled: true,
         target_throttled: false,
+        gaps_too_slow: true,
         transaction_since_ms: Some(1_700_000_000_000),
         lag_time: Duration::from_millis(1_234),
         records: 10,

@@ -249,6 +249,7 @@ impl From<Progress> for v1::Progress {
             lost: from.lost.map(incident),
             trail: from.offset_syncs.map(OffsetSyncs::to_text).unwrap_or_default(),
             offsets_to_fill: from.offsets_to_fill,
+            gaps_too_slow: from.gaps_too_slow,
             offsets_event: from.offsets_event.unwrap_or_default(),
             schema_ids: from.schema_ids.map(|ids| v1::WrittenIds::from(*ids)),
         }
@@ -281,6 +282,7 @@ impl TryFrom<v1::Progress> for Progress {
             lost: from.lost.map(incident),
             offset_syncs: OffsetSyncs::parse(&from.trail),
             offsets_to_fill: from.offsets_to_fill,
+            gaps_too_slow: from.gaps_too_slow,
             offsets_event: Some(from.offsets_event).filter(|text| !text.is_empty()),
             schema_ids: from.schema_ids.map(WrittenIds::try_from).transpose()?.map(Box::new),
         })

@@ -15,6 +15,7 @@ mod controller_storage;
 mod coverage;
 mod deleted_data;
 mod disaster_manual;
+mod distant_clusters;
 mod distant_controllers;
 mod engine_change;
 mod existing_copies;

@@ -23,6 +23,7 @@ use common::reason::Reason;
 use kafka_core::client::batches::{Fetched, RequestId, Written};
 use kafka_core::error::Error;
 
+use super::gap_pace::GapPace;
 use super::gaps::{Gaps, Observation, Outcome};
 use super::prefix::PrefixComparison;
 use super::retention::RetentionGuard;
@@ -34,6 +35,7 @@ use crate::offsets::limits::Limits;
 #[derive(Debug)]
 pub(super) struct IdenticalOffsets {
     pub gaps: Gaps,
+    pub gap_pace: GapPace,
     pub returned_fillers: ReturnedFillers,
     /// Set until the records that the target already has are compared.
     pub prefix: Option<Box<PrefixComparison>>,
@@ -47,6 +49,7 @@ impl IdenticalOffsets {
     pub(super) fn new(offset_syncs: &OffsetSyncs, now: Now) -> Option<Self> {
         Some(Self {
             gaps: Gaps::new(offset_syncs, now)?,
+            gap_pace: GapPace::new(now.instant),
             returned_fillers: ReturnedFillers::new(offset_syncs.identical_from(), now),
             prefix: None,
             retention: RetentionGuard::default(),

@@ -26,6 +26,7 @@ mod digest;
 mod fetch_scheduler;
 mod foreign_markers;
 mod foreign_tail;
+mod gap_pace;
 mod gaps;
 mod identical_offsets;
 mod known_ids;

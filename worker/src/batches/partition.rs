@@ -345,6 +345,7 @@ impl Partition {
         if !self.is_writing() {
             self.on_writes_finished(cx);
         }
+        self.observe_gap_pace(cx.now);
         self.claim.advance(self.state(), cx.now);
         if self.retry_at.is_some_and(|retry_at| retry_at <= cx.now.instant) {
             self.retry_at = None;
@@ -960,6 +961,15 @@ impl Partition {
         }
     }
 
+    fn observe_gap_pace(&mut self, now: Now) {
+        let Some(IdenticalOffsets { gaps, gap_pace, .. }) = &mut self.identical else { return };
+        let status = gaps.status();
+        let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0));
+        let lag = end.map_or(0, |end| self.acked_offset.next_offset.lag_to(NextOffset(end)));
+        // A long gap is reported with `offsets_to_fill`.
+        gap_pace.observe(status.has_request_in_flight && status.offsets_to_fill == 0, lag, now.instant);
+    }
+
     fn on_fill_progress(&mut self, now: Now) {
         self.outage = Outage::default();
         self.claim.report.progressed_at = now.instant;
@@ -1160,6 +1170,7 @@ impl crate::lane::Partition for Partition {
         progress.schema_ids = self.written_ids();
         progress.offsets_to_fill = self.gap_status().offsets_to_fill;
         if let Some(identical) = &self.identical {
+            progress.gaps_too_slow = identical.gap_pace.is_too_slow();
             identical.describe_comparison(progress);
         }
     }

@@ -56,6 +56,7 @@ struct CompactProgress {
     source_silent: bool,
     source_throttled: bool,
     target_throttled: bool,
+    gaps_too_slow: bool,
 }
 
 impl Reports {
@@ -242,6 +243,7 @@ impl From<&Progress> for CompactProgress {
             source_silent: progress.source_silent,
             source_throttled: progress.source_throttled,
             target_throttled: progress.target_throttled,
+            gaps_too_slow: progress.gaps_too_slow,
         }
     }
 }
@@ -258,6 +260,7 @@ impl CompactProgress {
             source_silent: self.source_silent,
             source_throttled: self.source_throttled,
             target_throttled: self.target_throttled,
+            gaps_too_slow: self.gaps_too_slow,
             transaction_since_ms: (self.transaction_since > 0).then_some(i64::from(self.transaction_since) * 1_000),
             lag_time: Duration::from_millis(self.lag_ms),
             records: self.records,

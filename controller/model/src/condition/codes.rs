@@ -174,6 +174,8 @@ codes! {
         Rule::new(Topics, Warning).stops("offsets", Risk::OffsetsDiffer).if_unknown(Effect::Stop),
     /// Target partitions are being filled for identical offsets.
     OffsetsPreparing = "offsets-preparing" => Rule::new(Topics, Info),
+    /// With identical offsets, partitions get transactions faster than they can be copied.
+    GapsTooSlow = "gaps-too-slow" => Rule::new(Topics, Warning),
     /// In a failover, an offset that an application keeps outside Kafka can be beyond the last copy.
     OffsetsBeyondCopies = "offsets-beyond-copies" => Rule::at_switch(Topics).warns("offsets").only_at(Failover),
     /// For identical offsets, the target has transaction markers that the source lacks.

@@ -48,6 +48,7 @@ pub struct Findings {
     diverged: BTreeMap<RouteName, (usize, RoutePartition, i64)>,
     /// The number is the sum of the offsets to fill.
     filling: BTreeMap<RouteName, (usize, RoutePartition, u64)>,
+    too_slow: BTreeMap<RouteName, (usize, RoutePartition)>,
 }
 
 impl Findings {
@@ -55,6 +56,9 @@ impl Findings {
     pub fn note(&mut self, row: &Row<'_>) {
         if row.partition_row.assignment.owner().is_none() {
             return;
+        }
+        if row.progress.as_ref().is_some_and(|progress| progress.gaps_too_slow) {
+            self.too_slow.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone())).0 += 1;
         }
         let Some(reached) = row.reached else { return };
         if let Some(diverged) =
@@ -97,6 +101,21 @@ impl Findings {
             )
             .on_route(route)
         });
-        diverged.chain(filling).collect()
+        let too_slow = self.too_slow.into_iter().map(|(route, (count, example))| {
+            Condition::failed(
+                Code::GapsTooSlow,
+                format!(
+                    "{} cannot keep up, such as {example}: with identical offsets, each transaction takes two round trips to \
+                     the target",
+                    counted(count, "partition")
+                ),
+                format!(
+                    "run the workers near the target, or give up identical offsets: {}",
+                    command!("replisome route update {} --offsets translated", route)
+                ),
+            )
+            .on_route(route)
+        });
+        diverged.chain(filling).chain(too_slow).collect()
     }
 }
