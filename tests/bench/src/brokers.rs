@@ -14,7 +14,7 @@ use replisome_tests::{kafka_tools, ports};
 use crate::cases::Link;
 use crate::usage::{Meter, Usage};
 
-/// The buffers of sockets follow the connection, as `docs/production.md#size-the-workers` advises. Deleted topics free their memory at once.
+/// The buffers of sockets follow the connection. Deleted topics free their memory at once.
 pub const PROPERTIES: &[(&str, &str)] = &[
     ("socket.send.buffer.bytes", "-1"),
     ("socket.receive.buffer.bytes", "-1"),
@@ -25,6 +25,17 @@ pub const PROPERTIES: &[(&str, &str)] = &[
     ("log.cleaner.backoff.ms", "15000"),
     ("ssl.keystore.type", "PEM"),
 ];
+
+const DEFAULT_BUFFERS: &[(&str, &str)] =
+    &[("socket.send.buffer.bytes", "102400"), ("socket.receive.buffer.bytes", "102400")];
+
+/// The socket buffers of the brokers. They are the same for all listeners.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Buffers {
+    Tuned,
+    /// Those of Kafka, which users of hosted services often cannot change.
+    Default,
+}
 
 pub struct Brokers {
     /// They must end before the brokers.
@@ -46,11 +57,12 @@ pub struct Clients {
 }
 
 impl Brokers {
-    pub fn start(has_far_links: bool) -> Self {
+    pub fn start(has_far_links: bool, buffers: Buffers) -> Self {
         let (files, root) = (Scratch::new("certificates"), Certificate::authority("Benchmark"));
         let identity = files.write("broker.pem", &root.issue("broker", &["127.0.0.1"], VALID).identity());
         let keys = identity.display().to_string();
-        let properties = [PROPERTIES, &[("ssl.keystore.location", &keys)]].concat();
+        let buffers = if buffers == Buffers::Default { DEFAULT_BUFFERS } else { &[] };
+        let properties = [PROPERTIES, buffers, &[("ssl.keystore.location", &keys)]].concat();
         let ports = [(); 2].map(|()| [(); 3].map(|()| ports::free()));
         let start = |name, [near, tls, far]: [u16; 3]| {
             let options = Options {

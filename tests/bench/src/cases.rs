@@ -11,6 +11,7 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
 use replisome_tests::schema_registry::framed;
 
+use crate::brokers::Buffers;
 use crate::copiers::Copier::{self, Batches, Identical, MirrorMaker1, MirrorMaker2, Records, Relay};
 use crate::registries::Registries;
 
@@ -23,6 +24,7 @@ pub struct Case {
     pub workload: Workload,
     pub link: Link,
     pub copiers: &'static [Copier],
+    pub buffers: Buffers,
     /// Set at the target before this case. It stays so.
     pub producer_expiry: Option<Duration>,
 }
@@ -75,11 +77,19 @@ const LARGE: Workload = Workload {
 const SMALL: Workload = Workload { records: 4_000_000, record_bytes: 500, batch_bytes: 16 << 10, ..LARGE };
 const HALF: Workload = Workload { records: 1_000_000, ..LARGE };
 const WEEK_OLD: Workload = Workload { records: 400_000, age_hours: 7 * 24, ..LARGE };
+pub const TWELVE_PARTITIONS: Workload = Workload { records: 300_000, partitions: 12, ..LARGE };
+
+pub const BETWEEN_REGIONS: Link = Link::FarSource(70);
 
 const MAIN: &[Copier] = &[Batches, MirrorMaker2, Relay];
 
 const fn case(name: &'static str, workload: Workload, link: Link, copiers: &'static [Copier]) -> Case {
-    Case { name, workload, link, copiers, producer_expiry: None }
+    Case { name, workload, link, copiers, buffers: Buffers::Tuned, producer_expiry: None }
+}
+
+/// A source in another region whose brokers nobody has tuned.
+const fn untuned(name: &'static str, workload: Workload) -> Case {
+    Case { buffers: Buffers::Default, ..case(name, workload, BETWEEN_REGIONS, &[Batches, MirrorMaker2]) }
 }
 
 /// Neighbours with the same workload share one topic.
@@ -108,6 +118,8 @@ pub const CASES: &[Case] = &[
         producer_expiry: Some(Duration::from_hours(8 * 24)),
         ..case("write-150ms-week-raised", WEEK_OLD, Link::FarTarget(150), &[Batches])
     },
+    untuned("untuned-one", Workload { records: 200_000, partitions: 1, ..LARGE }),
+    untuned("untuned-six", Workload { records: 600_000, ..LARGE }),
 ];
 
 /// The topic with a workload.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The ratios are the result, because the machine and the brokers are the same for all copiers.
-//! The cases `lifecycle`, `identical-offsets`, `subjects`, `subjects-60ms`, `many-routes` and `many-topics` measure only
+//! The cases `workers`, `lifecycle`, `identical-offsets`, `subjects`, `subjects-60ms`, `many-routes` and `many-topics` measure only
 //! Replisome, on brokers of their own. The case `controllers` needs no brokers.
 //!
 //! Each finished case goes into the store, and all output is made from the store. So a run that was interrupted and
@@ -42,6 +42,7 @@ mod subjects;
 mod tables;
 mod traffic;
 mod usage;
+mod workers;
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -161,7 +162,7 @@ impl Args {
 /// The cases of a complete run, in the order of their tables.
 fn case_names() -> Vec<&'static str> {
     let mut names = Vec::from_iter(CASES.iter().map(|case| case.name));
-    names.extend([failover::NAME, moves::NAME]);
+    names.extend([failover::NAME, moves::NAME, workers::NAME]);
     names.extend(STREAMS.iter().map(|stream| stream.name));
     names.extend([lifecycle::NAME, many_routes::NAME, many_topics::NAME]);
     names.extend([identical_offsets::NAME, subjects::NAME, subjects::DISTANT_NAME, controllers::NAME]);

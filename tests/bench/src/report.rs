@@ -30,6 +30,7 @@ pub struct Report {
     pub lifecycle: Vec<Step>,
     pub many_routes: Vec<Figure>,
     pub many_topics: Vec<Figure>,
+    pub workers: Vec<Figure>,
     pub identical_offsets: Vec<Figure>,
     pub subjects: Vec<Figure>,
     pub controllers: Vec<Figure>,
@@ -215,6 +216,7 @@ impl Report {
             lifecycle,
             many_routes,
             many_topics,
+            workers,
             identical_offsets,
             subjects,
             controllers,
@@ -226,6 +228,7 @@ impl Report {
         self.lifecycle.extend(lifecycle);
         self.many_routes.extend(many_routes);
         self.many_topics.extend(many_topics);
+        self.workers.extend(workers);
         self.identical_offsets.extend(identical_offsets);
         self.subjects.extend(subjects);
         self.controllers.extend(controllers);
@@ -263,9 +266,16 @@ impl Report {
     }
 
     fn figure_tables(&self) -> impl Iterator<Item = &Vec<Figure>> {
-        [&self.many_routes, &self.many_topics, &self.identical_offsets, &self.subjects, &self.controllers]
-            .into_iter()
-            .filter(|figures| !figures.is_empty())
+        [
+            &self.many_routes,
+            &self.many_topics,
+            &self.workers,
+            &self.identical_offsets,
+            &self.subjects,
+            &self.controllers,
+        ]
+        .into_iter()
+        .filter(|figures| !figures.is_empty())
     }
 
     pub fn add_backlog(&mut self, workload: &str, filled: &Filled, costs: &BTreeMap<Copier, Vec<Cost>>) {

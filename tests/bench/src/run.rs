@@ -6,7 +6,7 @@ use replisome_tests::jars::Jars;
 use replisome_tests::network;
 use replisome_tests::schema_registry::Apicurio;
 
-use crate::brokers::Brokers;
+use crate::brokers::{Brokers, Buffers};
 use crate::cases::{CASES, Case, Transform};
 use crate::copiers::Copier;
 use crate::report::Report;
@@ -15,6 +15,7 @@ use crate::steady::{STREAMS, Stream, Streams};
 use crate::store::Store;
 use crate::{
     Args, backlog, controllers, failover, identical_offsets, lifecycle, many_routes, many_topics, moves, subjects,
+    workers,
 };
 
 pub struct Run<'a> {
@@ -30,7 +31,8 @@ impl Run<'_> {
     pub fn measure(&self, has_far_links: bool) {
         // These cases come first, so that a failure of a fleet shows before the long comparisons.
         self.measure_replisome_alone();
-        self.compare_copiers(has_far_links);
+        self.compare_copiers(has_far_links, Buffers::Tuned);
+        self.compare_copiers(has_far_links, Buffers::Default);
     }
 
     fn measure_replisome_alone(&self) {
@@ -62,6 +64,9 @@ impl Run<'_> {
             let figures = many_topics::measure(args.size);
             self.finish(many_topics::NAME, Report { many_topics: figures, ..Report::default() });
         }
+        if self.is_pending(workers::NAME) {
+            self.finish(workers::NAME, Report { workers: workers::measure(args.size), ..Report::default() });
+        }
         if self.is_pending(lifecycle::NAME) {
             match lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir)) {
                 Ok(steps) => self.finish(lifecycle::NAME, Report { lifecycle: steps, ..Report::default() }),
@@ -70,24 +75,25 @@ impl Run<'_> {
         }
     }
 
-    fn compare_copiers(&self, has_far_links: bool) {
+    /// Measures the cases for brokers with these buffers.
+    fn compare_copiers(&self, has_far_links: bool, buffers: Buffers) {
         let args = self.args;
-        let backlogs = backlogs(self.pending);
-        let streams = Vec::from_iter(STREAMS.iter().filter(|stream| self.is_pending(stream.name)));
-        if backlogs.is_empty()
-            && streams.is_empty()
-            && !self.is_pending(failover::NAME)
-            && !self.is_pending(moves::NAME)
-        {
+        let mut backlogs = backlogs(self.pending);
+        backlogs.retain(|case| case.buffers == buffers);
+        let streams =
+            Vec::from_iter(STREAMS.iter().filter(|stream| self.is_pending(stream.name) && stream.buffers() == buffers));
+        let has_failover = buffers == Buffers::Tuned && self.is_pending(failover::NAME);
+        let has_moves = buffers == Buffers::Tuned && self.is_pending(moves::NAME);
+        if backlogs.is_empty() && streams.is_empty() && !has_failover && !has_moves {
             return;
         }
-        let brokers = Brokers::start(has_far_links);
+        let brokers = Brokers::start(has_far_links, buffers);
         self.measure_backlogs(&backlogs, &brokers);
-        if self.is_pending(failover::NAME) {
+        if has_failover {
             let runs = failover::measure(&args.copiers(failover::COPIERS), &brokers, args.runs().into());
             self.finish(failover::NAME, Report { failover: runs, ..Report::default() });
         }
-        if self.is_pending(moves::NAME) {
+        if has_moves {
             let moves = moves::measure(&args.copiers(moves::COPIERS), &brokers, args.runs().into());
             self.finish(moves::NAME, Report { moves, ..Report::default() });
         }
@@ -153,7 +159,9 @@ pub fn isolate_if_needed(cases: &[&str]) {
 }
 
 pub fn has_far_links(cases: &[&str]) -> bool {
-    cases.contains(&moves::NAME) || backlogs(cases).iter().any(|case| case.link.round_trip().is_some())
+    let streams = STREAMS.iter().filter(|stream| cases.contains(&stream.name));
+    let mut links = backlogs(cases).into_iter().map(|case| case.link).chain(streams.map(Stream::link));
+    cases.contains(&moves::NAME) || cases.contains(&workers::NAME) || links.any(|link| link.round_trip().is_some())
 }
 
 fn backlogs(names: &[&str]) -> Vec<&'static Case> {

@@ -15,8 +15,8 @@ use replisome_tests::proxy::Proxy;
 use replisome_tests::{contents, load, wait};
 use serde::Serialize;
 
-use crate::brokers::{Brokers, Clients};
-use crate::cases::Link;
+use crate::brokers::{self, Brokers, Buffers, Clients};
+use crate::cases::{BETWEEN_REGIONS, Link};
 use crate::copiers::Copier::{self, Batches, MirrorMaker2, Records};
 use crate::copiers::{Job, Running, Tuning};
 use crate::report::{Latency, Range, Steady, UsageRanges};
@@ -64,6 +64,8 @@ enum Load {
     None,
     Busy,
     BusyAndTail,
+    /// 10 MB/s into one partition of a source in another region, whose brokers nobody has tuned.
+    Heavy,
 }
 
 /// In the order of their width, because quiet topics are kept for the next case.
@@ -85,6 +87,8 @@ pub const STREAMS: &[Stream] = &[
         copiers: &[Batches, MirrorMaker2],
     },
     Stream { name: "wide-10000", quiet_topics: 100, load: Load::Busy, seconds: 60, copiers: &[Batches] },
+    // MirrorMaker 2 reads a quarter of that, so its latency only depends on the length of the run.
+    Stream { name: "untuned-stream", quiet_topics: 0, load: Load::Heavy, seconds: 5, copiers: &[Batches] },
 ];
 
 /// Runs the cases one after the other.
@@ -123,7 +127,8 @@ impl<'a> Streams<'a> {
         let (source, target) = (self.brokers.source.bootstrap(), self.brokers.target.bootstrap());
         let topics = self.create_topics(stream);
         let before = ends(target, &topics);
-        let mut running = self.start(copier, &topics);
+        let _delay = brokers::delay(stream.link());
+        let mut running = self.start(copier, &topics, stream.link());
         self.wait_until_copied(&mut running, &topics, &before);
         let mut steady = self.run(stream, &topics, copier, &running);
         self.wait_until_copied(&mut running, &topics, &before);
@@ -148,7 +153,7 @@ impl<'a> Streams<'a> {
             load::fill(source, &topic, partitions, 1, 0);
             topic
         };
-        let mut topics = vec![create(format!("busy-{}", self.measured), BUSY_PARTITIONS)];
+        let mut topics = vec![create(format!("busy-{}", self.measured), stream.busy_partitions())];
         if let Some(shared) = stream.quiet_topics.checked_sub(1) {
             topics.push(create(format!("probed-{}", self.measured), PARTITIONS_PER_QUIET_TOPIC));
             for number in self.shared_topics.len()..shared {
@@ -159,9 +164,12 @@ impl<'a> Streams<'a> {
         topics
     }
 
-    fn start(&self, copier: Copier, topics: &[String]) -> Running {
+    fn start(&self, copier: Copier, topics: &[String], link: Link) -> Running {
         let tuning = Tuning { tasks: 1, batch_bytes: 16 << 10, linger_ms: 0, codec: "none" };
-        let clients = self.proxies.as_ref().map_or_else(|| self.brokers.clients(Link::Plain), Clients::through);
+        let clients = match &self.proxies {
+            Some(proxies) if link == Link::Plain => Clients::through(proxies),
+            _ => self.brokers.clients(link),
+        };
         copier.start(&Job {
             topic: &topics.join("|"),
             dropped_header: None,
@@ -187,7 +195,8 @@ impl<'a> Streams<'a> {
         let target = self.brokers.target.bootstrap();
         // The first measurement also warms up the brokers.
         let is_cold = self.measured == 0 || matches!(running, Running::MirrorMaker(_));
-        let warm_up = if is_cold { self.long_warm_up } else { SHORT_WARM_UP };
+        // Each second of a heavy load takes a slow copier four.
+        let warm_up = if is_cold && stream.load != Load::Heavy { self.long_warm_up } else { SHORT_WARM_UP };
         let period = Duration::from_secs(stream.seconds) * self.size / 1_000;
         let begin = Instant::now() + Duration::from_secs(1);
         let traffic = stream.traffic(topics, begin, warm_up + period * self.runs);
@@ -231,14 +240,34 @@ impl<'a> Streams<'a> {
 }
 
 impl Stream {
+    pub fn link(&self) -> Link {
+        if self.load == Load::Heavy { BETWEEN_REGIONS } else { Link::Plain }
+    }
+
+    pub fn buffers(&self) -> Buffers {
+        if self.load == Load::Heavy { Buffers::Default } else { Buffers::Tuned }
+    }
+
+    fn busy_partitions(&self) -> i32 {
+        if self.load == Load::Heavy { 1 } else { BUSY_PARTITIONS }
+    }
+
     /// The records for the busy topic, and those for the quiet ones.
     fn traffic<'a>(&self, topics: &'a [String], begin: Instant, duration: Duration) -> [Option<Traffic<'a>>; 2] {
         let (busy, quiet) = topics.split_at(1);
-        let busy = Traffic { topics: busy, partitions: BUSY_PARTITIONS, begin, interval: BUSY_INTERVAL, duration };
+        let busy = Traffic {
+            topics: busy,
+            partitions: self.busy_partitions(),
+            value_bytes: 100,
+            begin,
+            interval: BUSY_INTERVAL,
+            duration,
+        };
         let of_quiet = |topics, interval| Traffic { topics, interval, partitions: PARTITIONS_PER_QUIET_TOPIC, ..busy };
         let quiet_partitions = quiet.len() as u32 * PARTITIONS_PER_QUIET_TOPIC.unsigned_abs();
         match self.load {
             Load::None => [None, None],
+            Load::Heavy => [Some(Traffic { value_bytes: 10_000, ..busy }), None],
             Load::Busy => [Some(busy), quiet.get(..1).map(|probed| of_quiet(probed, PROBE_INTERVAL))],
             Load::BusyAndTail => [Some(busy), Some(of_quiet(quiet, TAIL_INTERVAL / quiet_partitions))],
         }

@@ -34,7 +34,8 @@ pub fn benchmarks(setup: &Setup, report: &Report) -> Vec<Region> {
     let source = format!("The figures are from one run of {setup}.\nThe relay used {}.", setup.relay_openssl);
     let failover = markdown(Report::FAILOVER_HEADER, report.failover_cells());
     let moves = markdown(moves::HEADER, moves::cells(&report.moves));
-    let others = [&report.many_routes, &report.many_topics, &report.subjects, &report.identical_offsets];
+    let others =
+        [&report.workers, &report.many_routes, &report.many_topics, &report.subjects, &report.identical_offsets];
     let is_shown = |figure: &&Figure| CONTROLLER_FIGURES.iter().any(|start| figure.what.starts_with(start));
     vec![
         ("source", source),

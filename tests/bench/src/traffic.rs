@@ -16,6 +16,7 @@ pub struct Traffic<'a> {
     pub topics: &'a [String],
     /// Of each topic.
     pub partitions: i32,
+    pub value_bytes: usize,
     pub begin: Instant,
     /// The time between two records.
     pub interval: Duration,
@@ -35,7 +36,7 @@ impl Traffic<'_> {
         for number in 0..self.records() {
             wait::pass(self.due(number).saturating_duration_since(Instant::now()));
             let partition = (number / self.topics.len()) as i32 % self.partitions;
-            let record = NewRecord::new(partition, number.to_be_bytes(), [b'x'; 100]);
+            let record = NewRecord::new(partition, number.to_be_bytes(), vec![b'x'; self.value_bytes]);
             producer.send(&self.topics[number % self.topics.len()], &record);
         }
         producer.flush();

@@ -16,6 +16,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -180,6 +181,11 @@ impl Host {
         let mut command = Command::new("nsenter");
         command.args(["--net", "--target", &self.holder.pid().to_string()]).arg(program);
         command
+    }
+
+    /// A shell script that runs a program on this host, with the script's arguments.
+    pub fn script(&self, program: &Path) -> String {
+        format!("#!/bin/sh\nexec nsenter --net --target {} '{}' \"$@\"\n", self.holder.pid(), program.display())
     }
 }
 
