@@ -46,6 +46,9 @@ struct Args {
     /// How many fetch sessions each broker of `faults` and `random` keeps
     #[arg(long, default_value_t = 1_000)]
     session_slots: u32,
+    /// For `faults` and `random`: all workers are 70 ms from the source, and one partition needs several connections
+    #[arg(long)]
+    distant_source: bool,
     /// How long `random` injects faults
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     minutes: u32,
@@ -194,6 +197,7 @@ impl Args {
             seed: self.seed.unwrap_or(1),
             engine: self.engine.clone(),
             session_slots: self.session_slots,
+            has_distant_source: self.distant_source,
             bug: None,
             previous: None,
         }

@@ -79,6 +79,7 @@ impl Fleet {
                 ],
                 _ => vec![
                     ("REPLISOME_ID", name.clone()),
+                    ("RUST_LOG", "info,replisome_kafka_net::wire::read_ahead=debug".to_owned()),
                     ("REPLISOME_CONTROLLERS", addresses().join(",")),
                     ("REPLISOME_TLS", fleet.path(&format!("tls/worker/{name}"))),
                 ],

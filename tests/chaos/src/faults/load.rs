@@ -56,8 +56,8 @@ impl Topics {
     }
 }
 
-/// Starts nine producers.
-pub fn start(bootstrap: &str, topics: &Topics, random: &mut Random) -> Threads<()> {
+/// Starts nine producers, and a tenth for `has_bursts`.
+pub fn start(bootstrap: &str, topics: &Topics, has_bursts: bool, random: &mut Random) -> Threads<()> {
     Admin::new(bootstrap).create_topic(&topics.history, PARTITIONS, &[]);
     let mut threads = Threads::default();
     let mut spawn = |produce: fn(&str, &Topics, &str, &mut Random, &dyn Fn() -> bool), codec: &'static str| {
@@ -73,6 +73,9 @@ pub fn start(bootstrap: &str, topics: &Topics, random: &mut Random) -> Threads<(
     ["none", "zstd"].into_iter().for_each(|codec| spawn(write_transactions, codec));
     spawn(write_keys, "lz4");
     spawn(write_rarely, "none");
+    if has_bursts {
+        spawn(write_bursts, "none");
+    }
     threads
 }
 
@@ -99,19 +102,45 @@ fn write_batches(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Ran
 }
 
 fn write_transactions(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {
+    let id = format!("{}-{codec}", topics.ledger);
+    let mut partition = PARTITIONS - 1;
+    let records = |random: &mut Random| {
+        partition = (partition + 1) % PARTITIONS;
+        [partition, (partition + 1) % PARTITIONS].map(|partition| batch(random, partition, Duration::ZERO)).concat()
+    };
+    transact(bootstrap, &id, codec, &topics.ledger, random, &|| goes_on() && goes_on(), records);
+}
+
+/// Commits three of four transactions, and aborts the others.
+fn transact(
+    bootstrap: &str,
+    id: &str,
+    codec: &str,
+    topic: &str,
+    random: &mut Random,
+    goes_on: &dyn Fn() -> bool,
+    mut records: impl FnMut(&mut Random) -> Vec<NewRecord>,
+) {
     // After an error, the next producer ends the open transaction. The checks take the source as it is.
-    let (id, mut producer) = (format!("{}-{codec}", topics.ledger), None);
-    for partition in (0..PARTITIONS).cycle() {
-        let is_last = !(goes_on() && goes_on());
-        producer = producer.or_else(|| Producer::try_transactional(bootstrap, &id, codec).ok());
+    let mut producer = None;
+    loop {
+        let is_last = !goes_on();
+        producer = producer.or_else(|| Producer::try_transactional(bootstrap, id, codec).ok());
         if is_last {
             return assert!(producer.is_some(), "the last transaction of {id} may still be open");
         }
-        let records =
-            [batch(random, partition, Duration::ZERO), batch(random, (partition + 1) % PARTITIONS, Duration::ZERO)]
-                .concat();
-        producer.take_if(|producer| producer.try_transaction(&topics.ledger, &records, !random.one_in(4)).is_err());
+        let records = records(random);
+        producer.take_if(|producer| producer.try_transaction(topic, &records, !random.one_in(4)).is_err());
     }
+}
+
+/// Writes transactions of about a megabyte to one partition, between those of the other producers.
+fn write_bursts(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {
+    let id = format!("{}-bursts", topics.ledger);
+    let records = |random: &mut Random| {
+        Vec::from_iter((0..100).map(|_| NewRecord::new(0, random.bytes(12), random.bytes(10_000))))
+    };
+    transact(bootstrap, &id, codec, &topics.ledger, random, goes_on, records);
 }
 
 fn write_keys(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {

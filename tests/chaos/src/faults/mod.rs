@@ -68,6 +68,8 @@ pub struct Run {
     pub seed: u64,
     pub engine: String,
     pub session_slots: u32,
+    /// Whether all workers are far from the source, and the application writes more than one connection carries.
+    pub has_distant_source: bool,
     /// With a planted bug, the run passes only if the check finds a violation.
     pub bug: Option<&'static Bug>,
     /// The binary that the fleet starts with, if that is not the one under test.
@@ -140,7 +142,7 @@ impl Run {
         let (injected, owners) = Observer::watch(&world, || {
             let injected = inject(&world);
             world.wait_for_progress("after the faults");
-            injected
+            injected.and_then(|()| world.check_ranges_were_read())
         });
         let repeats = match &self.plan {
             Plan::One(scenario) if scenario.planned => Repeats::None,

@@ -135,6 +135,13 @@ impl Site {
     }
 }
 
+/// Adds a round trip of 70 ms between all workers and the source.
+pub fn move_source_away() -> Applied {
+    let from = hosts()[3..].iter().map(|host| host.address).collect();
+    let effect = Effect::Delay { time: Duration::from_millis(35), jitter: Duration::ZERO };
+    Network::get().apply(Rule { from, to: vec![network::SOURCE], both_ways: true, effect })
+}
+
 /// Three for the controllers, and three for the workers.
 pub fn hosts() -> &'static [Host; 6] {
     static HOSTS: OnceLock<[Host; 6]> = OnceLock::new();

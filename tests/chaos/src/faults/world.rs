@@ -1,11 +1,13 @@
 //! One run: a fleet with a route, the application whose topics it copies, and what the checks need to know afterwards.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use replisome_tests::arrivals::Arrivals;
 use replisome_tests::fleet::Place;
+use replisome_tests::network::Applied;
 use replisome_tests::random::Random;
 use replisome_tests::threads::Threads;
 use replisome_tests::{process, wait};
@@ -16,7 +18,7 @@ use super::groups::{self, Group};
 use super::load::{self, PARTITIONS, Topics};
 use super::report::Timeline;
 use super::rules::Expected;
-use super::site::{Side, Site, USER};
+use super::site::{self, Side, Site, USER};
 
 pub const ROUTE: &str = "west-east";
 /// The longest wait for anything. Other faults can delay it.
@@ -38,6 +40,8 @@ pub struct World<'a> {
     application: Mutex<Option<Application>>,
     arrivals: Arrivals,
     seed: u64,
+    /// Set if all workers are far from the source.
+    distance: Option<Applied>,
 }
 
 /// The time of the application in one cluster.
@@ -57,11 +61,9 @@ struct Application {
 impl<'a> World<'a> {
     /// Returns when all workers copy.
     pub fn start(site: &'a Site, run: &Run, number: usize, timeline: &'a Timeline) -> Self {
-        let fleet = Fleet::start(
-            &run.previous.clone().unwrap_or_else(process::binary),
-            run.bug.map(|bug| bug.name),
-            &timeline.folder,
-        );
+        let distance = run.has_distant_source.then(site::move_source_away);
+        let binary = run.previous.clone().unwrap_or_else(process::binary);
+        let fleet = Fleet::start(&binary, run.bug.map(|bug| bug.name), &timeline.folder);
         let (prefix, has_batches) = (format!("run{number}"), run.engine != "records");
         let topics = Topics::new(&prefix);
         topics.create(&site.admin(Side::Source));
@@ -108,6 +110,7 @@ impl<'a> World<'a> {
             application,
             arrivals,
             seed: run.seed,
+            distance,
         };
         world.start_application(Side::Source);
         world.wait_for_progress("before the faults");
@@ -117,7 +120,7 @@ impl<'a> World<'a> {
     pub fn start_application(&self, side: Side) {
         let random = &mut Random::new(self.seed ^ (side as u64) << 63);
         let clusters = [side, side.other()].map(|side| self.site.bootstrap(side));
-        let load = load::start(clusters[0], &self.topics, random);
+        let load = load::start(clusters[0], &self.topics, self.distance.is_some(), random);
         let groups = match self.has_batches {
             true => groups::start(clusters, &self.prefix, self.topics.copied(), random),
             false => Threads::default(),
@@ -155,6 +158,22 @@ impl<'a> World<'a> {
         let ends = self.site.admin(from).ends(topics);
         let route = if from == Side::Source { ROUTE.to_owned() } else { format!("{ROUTE}-back") };
         self.fleet.wait_until_copied(&route, &ends);
+    }
+
+    /// With a distant source, a run shows nothing unless a worker has read a partition over several connections.
+    pub fn check_ranges_were_read(&self) -> Result<(), String> {
+        if self.distance.is_none() || !self.has_batches {
+            return Ok(());
+        }
+        let logs = self.fleet.workers.iter().map(|worker| fs::read_to_string(&worker.log).expect("read a log"));
+        match logs.map(|log| log.matches("reading over several connections").count()).sum() {
+            0 => Err("no worker has read a partition over several connections".to_owned()),
+            count => {
+                self.timeline
+                    .note("workers", format_args!("have begun {count} times to read over several connections"));
+                Ok(())
+            }
+        }
     }
 
     /// Ends the run, and frees the brokers for the next one.
