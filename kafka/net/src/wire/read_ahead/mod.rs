@@ -17,6 +17,7 @@
 //! Invariant: all ranges of a stream come from one broker and one leader epoch, and so from one log that only grows.
 //! The broker rejects a range after the epoch has changed, and the next ordinary read checks for truncation.
 //!
+//! - `stream.rs` has the reads of one stream, and decides when it ends.
 //! - `ranges.rs` decides what to request, and puts the responses in order.
 //! - `sizes.rs` estimates where a range ends.
 //! - `pool.rs` has the connections to a broker, and `width.rs` decides their number.
@@ -24,16 +25,18 @@
 mod pool;
 mod ranges;
 mod sizes;
+mod stream;
 mod width;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use kafka_core::budget::RATE_INTERVAL;
-use kafka_core::client::batches::{Event, FetchLimits, Fetched, RequestId};
+use kafka_core::client::batches::{Event, Fetched, RequestId};
 
 use self::pool::{InFlight, Pool, RangeResult};
-use self::ranges::{Limits, RangeKind, RangeRequest, Ranges};
+use self::ranges::{Limits, RangeKind, Ranges};
+use self::stream::Stream;
 pub(super) use self::width::Transfer;
 use super::connection::{ConnectionContext, ConnectionEvent};
 use super::reads::Read;
@@ -47,9 +50,6 @@ const CONNECTIONS_MAX: usize = 48;
 const RANGE_BYTES: usize = 1 << 20;
 /// Further partitions are left to ordinary reads, which have several connections too.
 const STREAMS_MAX: usize = 16;
-/// A stream ends if its caller does not read for this long. Without ranges it ends sooner, as the caller is the limit.
-const UNUSED_MAX: Duration = Duration::from_secs(10);
-const EMPTY_UNUSED_MAX: Duration = Duration::from_secs(1);
 /// After a failed range, no stream begins at its broker for this long, so that a lasting cause wastes few bytes.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 /// How often streams and connections are checked for use.
@@ -66,21 +66,6 @@ pub(super) struct ReadAhead {
     paused_until: BTreeMap<i32, Instant>,
     /// The reads whose stream has ended. The cluster takes them and routes them.
     pub returned_reads: Vec<(RequestId, Read)>,
-}
-
-#[derive(Debug)]
-struct Stream {
-    broker: i32,
-    /// The ordinary read after which it began, with the offset after its result.
-    origin: Read,
-    ranges: Ranges,
-    /// Those of the latest read.
-    limits: FetchLimits,
-    /// Several routes can wait for the same batches.
-    waiting: BTreeMap<RequestId, Read>,
-    used_at: Instant,
-    /// Set when one connection is enough again. The stream ends once its ranges are taken.
-    is_ending: bool,
 }
 
 impl ReadAhead {
@@ -104,6 +89,7 @@ impl ReadAhead {
         transfer: Transfer,
         now: Instant,
     ) {
+        self.streams.retain(|_, stream| !stream.needs_connections || stream.origin.partition != read.partition);
         let bytes = fetched.batches.len();
         let limits = read.limits;
         let keeps_up_with_rate = read.is_rate_limited() && transfer.latency() < RATE_INTERVAL;
@@ -124,11 +110,7 @@ impl ReadAhead {
         }
         self.pools.entry(broker).or_insert_with(|| Pool::new(address.clone(), transfer));
         self.last_stream_id += 1;
-        let mut origin = read.clone();
-        origin.position.offset = ranges.next_offset();
-        let stream =
-            Stream { broker, origin, ranges, limits, waiting: BTreeMap::new(), used_at: now, is_ending: false };
-        self.streams.insert(self.last_stream_id, stream);
+        self.streams.insert(self.last_stream_id, Stream::new(broker, read, ranges, now));
     }
 
     fn may_begin(&self, broker: i32, read: &Read, now: Instant) -> bool {
@@ -136,9 +118,19 @@ impl ReadAhead {
         read.current_leader_epoch >= 0
             && read.may_read_ahead()
             && self.bytes_max.min(read.limits.ahead_bytes) >= 4 * RANGE_BYTES_MIN
-            && self.streams.len() < STREAMS_MAX
+            && self.has_room(broker, now)
+    }
+
+    /// Whether another stream would get a connection of its own. With a single one, it would gain nothing.
+    fn has_room(&self, broker: i32, now: Instant) -> bool {
+        let has_connection = |pool: &Pool| pool.width.connections(now) > self.streams_at(broker).count().max(1);
+        self.streams.len() < self.streams_max()
             && self.paused_until.get(&broker).is_none_or(|until| *until <= now)
-            && self.pools.get(&broker).is_none_or(|pool| pool.width.connections(now) > 0)
+            && self.pools.get(&broker).is_none_or(has_connection)
+    }
+
+    fn streams_at(&self, broker: i32) -> impl Iterator<Item = (&u64, &Stream)> {
+        self.streams.iter().filter(move |(_, stream)| stream.broker == broker)
     }
 
     /// Lets a stream serve a new read, or returns the read if none can.
@@ -147,22 +139,23 @@ impl ReadAhead {
             stream.origin.partition == read.partition && stream.ranges.continues_at(read.position)
         };
         let Some(stream) = self.streams.values_mut().find(continues) else { return Some(read) };
-        // A read does not wait for a connection that may never open. Its result begins the next stream.
-        let is_ready = !stream.ranges.is_empty() || self.pools[&stream.broker].has_open_connection();
-        if !is_ready || !read.may_read_ahead() {
+        if !read.may_read_ahead() {
             return Some(read);
         }
-        stream.limits = read.limits;
-        stream.waiting.insert(request_id, read);
+        if stream.ranges.is_empty() && !self.pools[&stream.broker].has_open_connection() {
+            // A read does not wait for a connection that may never open. Its result begins the next stream.
+            stream.needs_connections = stream.waiting.is_empty();
+            return Some(read);
+        }
+        stream.add_read(request_id, read);
         None
     }
 
     /// A limit for each partition of an ordinary request to this broker, while their results would begin streams. A
     /// large response on one connection would only delay that.
-    pub(super) fn partition_bytes_max(&self, broker: i32, now: Instant) -> Option<usize> {
-        let pool = self.pools.get(&broker)?;
-        let is_useful = pool.len() > 0 && pool.width.connections(now) > 1 && self.streams.len() < STREAMS_MAX;
-        is_useful.then_some(RANGE_BYTES / 2)
+    pub(super) fn partition_bytes_max(&self, broker: i32) -> Option<usize> {
+        let has_streams = self.streams_at(broker).any(|(_, stream)| !stream.is_ending);
+        (has_streams && self.streams.len() < self.streams_max()).then_some(RANGE_BYTES / 2)
     }
 
     pub(super) fn cancel(&mut self, request_id: RequestId) {
@@ -218,34 +211,33 @@ impl ReadAhead {
         }
         for broker in Vec::from_iter(self.pools.keys().copied()) {
             let has_unsent = self.request_ranges(broker, bytes_max, context, now);
-            let is_new = |stream: &Stream| stream.broker == broker && stream.ranges.is_empty() && !stream.is_ending;
-            if has_unsent || self.streams.values().any(is_new) {
+            if has_unsent || self.streams_at(broker).any(|(_, stream)| stream.needs_connections) {
                 self.pool(broker).grow(connections_max, last_connection_id, context, now);
             }
         }
         for stream in self.streams.values_mut() {
+            stream.is_ending |= self.pools[&stream.broker].width.connections(now) <= 1;
             stream.deliver(now, events);
         }
         let is_stuck = |stream: &Stream, pool: &Pool| !stream.waiting.is_empty() && pool.width.connections(now) == 0;
-        self.end_streams(|stream, pool| stream.is_over(now) || is_stuck(stream, pool));
+        self.end_streams(|stream, this| {
+            stream.is_over(this.streams.values(), now) || is_stuck(stream, &this.pools[&stream.broker])
+        });
         self.pools.retain(|broker, pool| {
             pool.len() > 0 || pool.width.is_refused(now) || self.streams.values().any(|stream| stream.broker == *broker)
         });
         self.pools.values().filter_map(|pool| pool.paused_until(now)).chain([now + CHECK_INTERVAL]).min()
     }
 
-    /// Sends requests for the streams of a broker whose callers wait, first for the one that has the fewest bytes.
-    /// Returns whether more could be sent with more connections.
+    /// Sends the requests of the streams at a broker. Returns whether more could be sent with more connections.
     fn request_ranges(&mut self, broker: i32, bytes_max: usize, context: &ConnectionContext, now: Instant) -> bool {
-        let mut used_bytes = self.bytes();
         let range_bytes = RANGE_BYTES.min(self.pools[&broker].width.range_bytes_max());
+        let mut limits = Limits { range_bytes, bytes_max, used_bytes: self.bytes(), until: i64::MAX };
         loop {
-            let waiting =
-                self.streams.iter().filter(|(_, stream)| stream.broker == broker && !stream.waiting.is_empty());
-            let requests = waiting.filter_map(|(id, stream)| {
-                Some((stream.ranges.bytes(), *id, stream.next_request(range_bytes, bytes_max, used_bytes)?))
-            });
-            let Some((_, stream_id, request)) = requests.min_by_key(|(bytes, ..)| *bytes) else { return false };
+            let requests = self.streams_at(broker).filter_map(|(id, stream)| Some((stream.next_request(limits)?, *id)));
+            let Some(((_, request), stream_id)) = requests.min_by_key(|((priority, _), _)| *priority) else {
+                return false;
+            };
             let pool = self.pools.get_mut(&broker).expect("the pool exists");
             if !pool.can_send(now) {
                 return true;
@@ -253,7 +245,7 @@ impl ReadAhead {
             let stream = self.streams.get_mut(&stream_id).expect("the stream was just found");
             if pool.send(&stream.origin, InFlight { stream_id, request, sent_at: now }, context) {
                 stream.ranges.on_sent(request);
-                used_bytes += request.estimate.bytes;
+                limits.used_bytes += request.estimate.bytes;
             } else {
                 self.fail_stream(stream_id, now);
             }
@@ -287,6 +279,10 @@ impl ReadAhead {
         }
     }
 
+    fn streams_max(&self) -> usize {
+        STREAMS_MAX.min(self.connections_max())
+    }
+
     fn connections_max(&self) -> usize {
         (self.bytes_max / RANGE_BYTES).clamp(2, CONNECTIONS_MAX)
     }
@@ -300,8 +296,8 @@ impl ReadAhead {
         self.end_stream(id);
     }
 
-    fn end_streams(&mut self, should_end: impl Fn(&Stream, &Pool) -> bool) {
-        let ending = self.streams.iter().filter(|(_, stream)| should_end(stream, &self.pools[&stream.broker]));
+    fn end_streams(&mut self, should_end: impl Fn(&Stream, &Self) -> bool) {
+        let ending = self.streams.iter().filter(|(_, stream)| should_end(stream, self));
         for id in Vec::from_iter(ending.map(|(id, _)| *id)) {
             self.end_stream(id);
         }
@@ -310,47 +306,5 @@ impl ReadAhead {
     /// The responses to its requests in flight are ignored.
     fn end_stream(&mut self, id: u64) {
         self.returned_reads.extend(self.streams.remove(&id).into_iter().flat_map(|stream| stream.waiting));
-    }
-}
-
-impl Stream {
-    fn next_request(&self, range_bytes: usize, bytes_max: usize, used_bytes: usize) -> Option<RangeRequest> {
-        if self.is_ending {
-            return None;
-        }
-        let FetchLimits { response_bytes, ahead_bytes, ahead_until } = self.limits;
-        let range_bytes = range_bytes.min(response_bytes).min(ahead_bytes / 4).max(RANGE_BYTES_MIN);
-        self.ranges.next_request(Limits {
-            range_bytes,
-            bytes_max: bytes_max.min(ahead_bytes),
-            used_bytes,
-            until: ahead_until,
-        })
-    }
-
-    /// Completes the waiting reads, if their batches have arrived.
-    fn deliver(&mut self, now: Instant, events: &mut VecDeque<Event>) {
-        if self.waiting.is_empty() {
-            return;
-        }
-        self.used_at = now;
-        let offset = self.ranges.next_offset();
-        if let Some(fetched) = self.ranges.take() {
-            if offset == self.origin.position.offset {
-                tracing::debug!(partition = %self.origin.partition, offset, "reading over several connections");
-            }
-            let request_ids = std::mem::take(&mut self.waiting).into_keys();
-            events.extend(request_ids.map(|request_id| Event::Fetched { request_id, outcome: Ok(fetched.clone()) }));
-        }
-    }
-
-    fn is_over(&self, now: Instant) -> bool {
-        if self.ranges.is_empty() {
-            self.is_ending
-                || self.ranges.next_offset() >= self.limits.ahead_until
-                || now >= self.used_at + EMPTY_UNUSED_MAX
-        } else {
-            now >= self.used_at + UNUSED_MAX
-        }
     }
 }

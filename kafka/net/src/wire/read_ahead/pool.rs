@@ -117,7 +117,7 @@ impl Pool {
     /// Closes all connections for a while. Their requests get no result.
     pub(super) fn give_up(&mut self, now: Instant) {
         self.connections.clear();
-        self.width.give_up(now);
+        self.width.on_refused(0, now);
     }
 
     /// Requests a range of the partition of this read, from the leader epoch that has served the read. Returns whether
@@ -173,7 +173,7 @@ impl Pool {
                 tracing::debug!(broker = %self.address, %error, "a connection for ranges has ended");
                 let closed = self.connections.remove(index);
                 if !closed.is_open() {
-                    self.width.on_refused(self.connections.iter().filter(|entry| entry.is_open()).count(), now);
+                    self.width.on_refused(self.len(), now);
                 }
                 Some((closed.in_flight?, RangeResult::Failed))
             }
@@ -191,7 +191,7 @@ impl Pool {
         let in_flight = self.in_flight().count();
         let entry = &mut self.connections[index];
         entry.round_trip = entry.round_trip.min(first_byte_at.saturating_duration_since(sent_at));
-        let duration = now.saturating_duration_since(sent_at + entry.round_trip);
+        let duration = now.saturating_duration_since(first_byte_at);
         let transfer = Transfer { bytes: bytes.len(), round_trip: entry.round_trip, duration };
         let version = entry.connection.version::<FetchRequest>().map_err(|error| error.text);
         let Ok(mut response) = version.and_then(|version| DecodedFetch::decode(bytes, version, 1)) else {

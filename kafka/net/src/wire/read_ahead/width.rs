@@ -14,7 +14,7 @@ const RANGE_TIME_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Width {
     connections: usize,
-    /// That of the fastest response, from its request to its last byte.
+    /// That of the fastest response.
     bytes_per_second: f64,
     refusal: Option<Refusal>,
 }
@@ -40,6 +40,7 @@ impl Transfer {
         self.duration >= self.round_trip
     }
 
+    /// Without the time that the broker has worked or waited, which other connections do not prolong.
     pub(super) fn latency(self) -> Duration {
         self.round_trip + self.duration
     }
@@ -80,15 +81,10 @@ impl Width {
         }
     }
 
-    /// Keeps half of the open connections, because other clients of this host share `max.connections.per.ip`.
-    pub(super) fn on_refused(&mut self, open: usize, now: Instant) {
-        if !self.is_refused(now) {
-            self.refusal = Some(Refusal { connections_max: open / 2, until: now + REFUSAL_PAUSE });
-        }
-    }
-
-    pub(super) fn give_up(&mut self, now: Instant) {
-        self.refusal = Some(Refusal { connections_max: 0, until: now + REFUSAL_PAUSE });
+    /// Keeps half of the remaining connections, because other clients of this host share `max.connections.per.ip`.
+    pub(super) fn on_refused(&mut self, remaining: usize, now: Instant) {
+        let connections_max = self.connections(now).min(remaining.div_ceil(2));
+        self.refusal = Some(Refusal { connections_max, until: now + REFUSAL_PAUSE });
     }
 }
 
@@ -130,7 +126,8 @@ mod tests {
         let now = Instant::now();
         let mut width = Width::new(transfer(2.0));
         width.on_refused(4, now);
-        width.on_refused(2, now);
         assert_eq!([width.connections(now), width.connections(now + REFUSAL_PAUSE)], [2, CONNECTIONS_FIRST]);
+        width.on_refused(1, now);
+        assert_eq!(width.connections(now), 1, "the refused connection is not opened again");
     }
 }
