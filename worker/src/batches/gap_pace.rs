@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Lag that grows over this time is more than a burst.
-const PERIOD: Duration = Duration::from_secs(10);
+/// Lag that grows in so many consecutive periods is more than a burst or a short outage.
+const PERIOD: Duration = Duration::from_secs(4);
+const SLOW_PERIODS_MIN: u32 = 3;
 /// A partition that only alternates between batches and markers waits for markers half of the time.
 const FILLING_SHARE_MIN: f64 = 1.0 / 3.0;
 
@@ -19,7 +20,7 @@ pub(super) struct GapPace {
     /// How long markers were in flight in this period, and since when the current ones are.
     filling_time: Duration,
     filling_since: Option<Instant>,
-    is_too_slow: bool,
+    slow_periods: u32,
 }
 
 impl GapPace {
@@ -29,13 +30,13 @@ impl GapPace {
             lag_at_start: 0,
             filling_time: Duration::ZERO,
             filling_since: None,
-            is_too_slow: false,
+            slow_periods: 0,
         }
     }
 
-    /// Whether the lag has grown in the last period, although the partition was busy with gaps.
+    /// Whether the lag has grown in the last periods, although the partition was busy with gaps.
     pub(super) fn is_too_slow(&self) -> bool {
-        self.is_too_slow
+        self.slow_periods >= SLOW_PERIODS_MIN
     }
 
     pub(super) fn observe(&mut self, is_filling: bool, lag: u64, now: Instant) {
@@ -49,7 +50,8 @@ impl GapPace {
             self.begin_period(lag, now);
         } else if now >= self.period_started_at + PERIOD {
             let is_busy = self.filling_time >= (now - self.period_started_at).mul_f64(FILLING_SHARE_MIN);
-            self.is_too_slow = is_busy && lag > self.lag_at_start;
+            self.slow_periods =
+                if is_busy && lag > self.lag_at_start { self.slow_periods.saturating_add(1) } else { 0 };
             self.begin_period(lag, now);
         }
     }
@@ -79,6 +81,7 @@ mod tests {
     fn only_growing_lag_of_a_partition_that_is_busy_with_gaps_counts() {
         assert!(is_too_slow(2, |step| 10 + step));
         assert!(!is_too_slow(2, |step| 1_000 - step), "a backlog shrinks");
+        assert!(!is_too_slow(2, |step| 1_000 - step + step / 130 * 500), "a burst arrives");
         assert!(!is_too_slow(20, |step| 10 + step), "something else is slow");
         assert!(!is_too_slow(2, |step| if step < 149 { 10 + step } else { 0 }), "it has caught up");
     }
