@@ -22,6 +22,7 @@ use crate::known_clusters::KnownClusters;
 use crate::lag::{Basis, Lag};
 use crate::offset_syncs::OffsetSyncs;
 use crate::offsets::{NextOffset, StartPosition};
+use crate::rack::Rack;
 use crate::reason::{Reason, Side};
 use crate::schema_id::WrittenIds;
 use crate::weight::Weight;
@@ -276,6 +277,7 @@ pub struct Hello {
     pub weight: Weight,
     /// The pool, which selects the routes that it copies.
     pub pool: PoolName,
+    pub rack: Option<Rack>,
     /// The fleet that it copies for; `None` before its first snapshot.
     pub fleet: Option<FleetId>,
 }

@@ -31,6 +31,7 @@ pub mod pace;
 pub mod plural;
 pub mod printable;
 pub mod protection;
+pub mod rack;
 pub mod reason;
 pub mod record_rules;
 pub mod repair;

@@ -52,6 +52,7 @@ use std::sync::Arc;
 
 use common::assignment::Hello;
 use common::ids::{PoolName, SessionId, WorkerId};
+use common::rack::Rack;
 use common::weight::Weight;
 use kafka_core::client::Clients;
 use tokio::sync::watch;
@@ -81,6 +82,8 @@ pub struct WorkerConfig {
     pub weight: Weight,
     /// The group of workers that it belongs to. It copies only the routes (replication flows) of this pool.
     pub pool: PoolName,
+    /// It gets the partitions that the target leads from this rack, and reads from the source's replicas in it.
+    pub rack: Option<Rack>,
 }
 
 /// Runs a worker until `shutdown`, then releases all partitions: finishes their in-flight records and commits their
@@ -109,6 +112,7 @@ pub async fn run<C: Clients>(
             lease: lease.clone(),
             pulse: pulse.clone(),
             rates: rates.clone(),
+            rack: config.rack.clone(),
         };
         let engine = Arc::new(LaneEngine::new(env, config.bounds));
         let hello = Hello {
@@ -118,6 +122,7 @@ pub async fn run<C: Clients>(
             software: common::version::full().to_owned(),
             weight: config.weight,
             pool: config.pool.clone(),
+            rack: config.rack.clone(),
             fleet: None,
         };
         let supervisor = Supervisor::new(engine.clone(), session);

@@ -33,7 +33,7 @@ fn json_output_has_the_fields_that_scripts_rely_on() {
     let worker = WorkerRow::from(v1::Worker::default());
     has_fields(
         &worker,
-        "id, session, state, address, partitions, version, rss_bytes, weight, pool, bytes_per_second, \
+        "id, session, state, address, partitions, version, rss_bytes, weight, pool, rack, bytes_per_second, \
          copied_bytes_per_second",
     );
     has_fields(&ControllerRow::from(v1::Controller::default()), "id, address, role, term, applied");

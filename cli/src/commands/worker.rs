@@ -90,6 +90,7 @@ pub struct WorkerRow {
     rss_bytes: Option<u64>,
     weight: Option<u32>,
     pool: String,
+    rack: Option<String>,
     bytes_per_second: Option<u64>,
     copied_bytes_per_second: Option<u64>,
 }
@@ -106,6 +107,7 @@ impl From<Worker> for WorkerRow {
             rss_bytes: Some(worker.rss_bytes).filter(|bytes| *bytes > 0),
             weight: Some(worker.weight).filter(|weight| *weight > 0),
             pool: worker.pool,
+            rack: units::given(worker.rack),
             bytes_per_second: worker.bytes_per_second,
             copied_bytes_per_second: worker.copied_bytes_per_second,
         }
@@ -120,6 +122,7 @@ impl Row for WorkerRow {
         Column::number("PARTITIONS"),
         Column::number("LOAD"),
         Column::number("MEMORY").optional(),
+        Column::text("RACK").optional(),
         Column::text("ADDRESS"),
     ];
 
@@ -132,6 +135,7 @@ impl Row for WorkerRow {
             self.partitions.to_string(),
             units::rate(self.bytes_per_second),
             units::bytes(self.rss_bytes),
+            known(&self.rack),
             known(&self.address),
         ]
     }
@@ -171,6 +175,7 @@ async fn describe(fleet: Fleet, id: &WorkerId) -> Result<(), Failure> {
             ("Session", known(&worker.session)),
             ("Memory", units::bytes(worker.rss_bytes)),
             ("Pool", worker.pool.clone()),
+            ("Rack", known(&worker.rack)),
             ("Weight", units::count(worker.weight.map(u64::from))),
             ("Partitions", worker.partitions.to_string()),
             ("Throughput", units::rate(worker.copied_bytes_per_second)),

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use common::ids::{PoolName, WorkerId};
+use common::rack::Rack;
 use common::weight::{WEIGHT_MAX, Weight};
 use tls::{Credentials, Member, Name};
 use worker::Bounds;
@@ -22,7 +23,9 @@ const MEMORY: Key = key("memory");
 const TOTAL_MEMORY: Key = key("total-memory");
 const WEIGHT: Key = key("weight");
 const POOL: Key = key("pool");
-const KEYS: &[Key] = &[ID, CONTROLLERS, TLS, HTTP_LISTEN, HTTP_INSECURE, LANES, MEMORY, TOTAL_MEMORY, WEIGHT, POOL];
+const RACK: Key = key("rack");
+const KEYS: &[Key] =
+    &[ID, CONTROLLERS, TLS, HTTP_LISTEN, HTTP_INSECURE, LANES, MEMORY, TOTAL_MEMORY, WEIGHT, POOL, RACK];
 
 const LANES_DEFAULT: u64 = 2;
 /// Each lane has a thread and its own connections.
@@ -45,6 +48,7 @@ pub struct WorkerFile {
     pub weight: Weight,
     /// The pool, which selects the routes that it copies.
     pub pool: PoolName,
+    pub rack: Option<Rack>,
     /// Notes for the user.
     pub notes: Vec<String>,
 }
@@ -59,6 +63,7 @@ impl WorkerFile {
         let pool = layers.parsed(&POOL, |text| {
             PoolName::new(text).map_err(|error| format!("a pool name consists of {}", error.rule))
         })?;
+        let rack = layers.parsed(&RACK, Self::parse_rack)?.flatten();
         let controllers = layers.list(&CONTROLLERS)?.filter(|controllers| !controllers.is_empty());
         for address in controllers.iter().flatten() {
             host_and_port(address)
@@ -98,8 +103,18 @@ impl WorkerFile {
             },
             weight: weight.map(Weight::try_from).transpose().expect("in these bounds").unwrap_or_default(),
             pool: pool.unwrap_or_default(),
+            rack,
             notes: layers.notes,
         })
+    }
+
+    /// An empty text means no rack, because templates fill in the zone whether they know it or not.
+    pub fn parse_rack(text: &str) -> Result<Option<Rack>, String> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let remedy = |rule| format!("give the broker.rack of the brokers in this worker's zone: {rule}");
+        Rack::new(text).map(Some).map_err(|error| remedy(error.rule))
     }
 }
 

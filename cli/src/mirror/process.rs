@@ -68,6 +68,7 @@ impl Process {
                 total_memory_bytes: args.memory,
             },
             weight: Weight::default(),
+            rack: None,
             pool: PoolName::default(),
         };
         let stop = shutdown.clone();

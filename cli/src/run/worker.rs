@@ -33,13 +33,20 @@ pub struct RunArgs {
     /// Configuration file, such as worker.toml; optional if environment variables set all required keys
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// The worker's zone, as brokers name it in broker.rack; overrides the key rack
+    #[arg(long, value_name = "RACK")]
+    rack: Option<String>,
     #[command(flatten)]
     process: ProcessArgs,
 }
 
 /// Runs a worker until a signal.
 pub fn run(args: &RunArgs) -> Result<(), Failure> {
-    let file = WorkerFile::load(args.config.as_deref(), args.process.insecure)?;
+    let mut file = WorkerFile::load(args.config.as_deref(), args.process.insecure)?;
+    if let Some(text) = &args.rack {
+        file.rack =
+            WorkerFile::parse_rack(text).map_err(|remedy| Failure::usage(format!("--rack {text:?}: {remedy}")))?;
+    }
     daemon::run(&args.process, &file.notes.clone(), async |stop| serve(file, stop).await)
 }
 
@@ -52,6 +59,7 @@ async fn serve(file: WorkerFile, stop: CancellationToken) -> Result<(), Failure>
         bounds: file.bounds,
         weight: file.weight,
         pool: file.pool,
+        rack: file.rack,
     };
     let dial = match file.credentials {
         Some(credentials) => {

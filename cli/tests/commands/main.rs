@@ -304,6 +304,8 @@ fn a_worker_can_be_listed_and_drained_and_its_id_is_unique() {
             .env("REPLISOME_ID", "w1")
             .env("REPLISOME_WEIGHT", "2")
             .env("REPLISOME_POOL", "near")
+            .env("REPLISOME_RACK", "overridden")
+            .args(["--rack", "use1-az1"])
             .env("RUST_LOG", "off");
         Process(command.stderr(Stdio::piped()).spawn().expect("runs"))
     };
@@ -327,6 +329,7 @@ fn a_worker_can_be_listed_and_drained_and_its_id_is_unique() {
     fleet.says(&["worker", "describe", "w1"], 0, "live", "");
     let row = fleet.json(&["worker", "list"])[0].clone();
     assert_eq!((&row["weight"], &row["pool"]), (&Value::from(2), &Value::from("near")));
+    assert_eq!(row["rack"], "use1-az1");
     fleet.says(&["worker", "remove", "w1"], 4, "", "stop its process first");
     assert!(Command::new("kill").arg(one.0.id().to_string()).status().expect("kill runs").success());
     let (status, text) = one.end();

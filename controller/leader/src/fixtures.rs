@@ -57,7 +57,7 @@ pub struct Worker {
 pub fn hello(worker: &str, session: SessionId) -> Hello {
     let (address, software, worker) = ("here".into(), common::version::RELEASE.into(), WorkerId::new(worker).unwrap());
     let (weight, pool) = (Weight::default(), PoolName::default());
-    Hello { worker, session, address, software, weight, pool, fleet: None }
+    Hello { worker, session, address, software, weight, pool, rack: None, fleet: None }
 }
 
 pub fn route() -> RouteName {

@@ -501,6 +501,7 @@ async fn sessions_missing_on_the_board_get_a_lease_and_those_missing_in_the_tabl
         address: "nowhere".into(),
         software: "0".into(),
         weight: Weight::default(),
+        rack: None,
         pool: PoolName::default(),
         replaces: None,
     };

@@ -77,6 +77,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
         address: "host:1".into(),
         software: "0.1".into(),
         weight: Weight::try_from(3).unwrap(),
+        rack: Some("/eu/1a".parse().unwrap()),
         pool: PoolName::new("near").unwrap(),
         fleet: Some(FleetId::new("f").unwrap()),
     };

@@ -33,6 +33,7 @@ impl From<Up> for v1::WorkerMessage {
                 weight: hello.weight.number(),
                 fleet: hello.fleet.map(String::from).unwrap_or_default(),
                 pool: hello.pool.into(),
+                rack: hello.rack.map(|rack| rack.to_string()).unwrap_or_default(),
                 // A leader of the previous release decides by these fields.
                 protocol: 5,
                 copies_batches: true,
@@ -86,6 +87,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                 software: hello.software,
                 weight: weight(hello.weight)?,
                 pool: given("pool", &hello.pool)?.unwrap_or_default(),
+                rack: given("rack", &hello.rack)?,
                 fleet: given("fleet", &hello.fleet)?,
             }),
             FromWorker::Inventory(inventory) => Self::Inventory(Inventory {

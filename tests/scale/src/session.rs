@@ -44,6 +44,7 @@ impl Session {
             address: format!("127.0.0.1:{number}"),
             software: env!("CARGO_PKG_VERSION").to_owned(),
             weight: Weight::default(),
+            rack: None,
             pool: PoolName::default(),
             fleet: None,
         };

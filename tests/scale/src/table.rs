@@ -83,7 +83,15 @@ fn build(shape: Shape) -> Result<State> {
         let (seen, route, target) = (state.revision(), route.clone(), topic.clone());
         done(
             &mut state,
-            Command::ReportTopics(vec![TopicReport { route, incarnation, seen, topic, target, finding }]),
+            Command::ReportTopics(vec![TopicReport {
+                route,
+                incarnation,
+                seen,
+                topic,
+                target,
+                finding,
+                leader_racks: None,
+            }]),
         )?;
     }
     for number in 0..shape.workers {
@@ -99,7 +107,7 @@ fn build(shape: Shape) -> Result<State> {
     };
     let stored = state.partitions().iter().map(stored).collect();
     done(&mut state, Command::NoteOffsets(stored))?;
-    done(&mut state, Command::Settle { sessions: (0..shape.workers).map(session).collect(), run: None })?;
+    done(&mut state, Command::Settle { sessions: (0..shape.workers).map(session).collect(), run: None, seen: None })?;
     Ok(state)
 }
 
@@ -120,6 +128,7 @@ fn register(number: usize) -> Command {
         address,
         software,
         weight: Weight::default(),
+        rack: None,
         pool: PoolName::default(),
         replaces: None,
     }

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 
 use common::config::{Engine, RouteConfig};
 use common::ids::{RouteName, RoutePartition, SessionId, TopicPartition};
+use common::rack::Rack;
 use common::reason::Side;
 use crossbeam_channel::{Sender, unbounded};
 use kafka_core::client::Clients;
@@ -20,6 +21,7 @@ use tokio::time::Instant;
 
 use super::lane_thread::{Command, LaneLinks, LaneThread};
 use super::layout::Layout;
+use super::nearest_replica;
 use super::secrets::SecretsWatch;
 use super::status_map::StatusMap;
 use crate::batches::BatchLane;
@@ -44,6 +46,7 @@ pub struct Environment<C> {
     pub lease: Arc<Lease>,
     pub pulse: Arc<Pulse>,
     pub rates: Arc<Rates>,
+    pub rack: Option<Rack>,
 }
 
 /// The lanes and their helper threads, which all end when the set is dropped.
@@ -234,6 +237,7 @@ impl LaneSet {
             pulse: env.pulse.clone(),
         };
         let name = format!("lane-{}", self.lanes.len());
+        let route = &nearest_replica::with_rack(route, env.rack.as_ref());
         let bytes = self.layout.lane_bytes();
         let now = Now::read();
         match self.layout.engine {

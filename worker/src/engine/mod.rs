@@ -14,6 +14,7 @@ mod lane_engine;
 mod lane_set;
 mod lane_thread;
 mod layout;
+mod nearest_replica;
 mod secrets;
 mod status_map;
 

@@ -169,6 +169,7 @@ fn rig(engine: FakeEngine) -> Rig {
         address: "here".to_owned(),
         software: "0".to_owned(),
         weight: Weight::default(),
+        rack: None,
         pool: PoolName::default(),
         fleet: None,
     };

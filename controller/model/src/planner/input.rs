@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::bug::{self, Bug};
 use common::ids::{Epoch, PoolName, RoutePartition, SessionId};
+use common::rack::Rack;
 use common::weight::Weight;
 
 use crate::table::{AssignmentState, Cause, DesiredState, PartitionRow, Session, State, Topic, UnassignedReason};
@@ -14,13 +15,19 @@ pub struct PlanInput {
     pub pool: PoolName,
     /// The registered sessions of the pool.
     pub sessions: BTreeMap<SessionId, Availability>,
+    /// The racks of the sessions that have one.
+    pub racks: BTreeMap<SessionId, RackNumber>,
     /// All partitions of the pool's routes, in the table's order.
     pub partitions: Vec<Candidate>,
-    /// How many partitions may move for balancing.
+    /// How many partitions may move for balancing, or to their racks.
     pub budget: usize,
     /// How many partitions may now be released for optional moves: to pinned workers, or for balancing.
     pub wave: usize,
 }
+
+/// The index of a rack among those of a pool's sessions.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct RackNumber(pub u32);
 
 /// Which partitions a session can have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -51,6 +58,8 @@ pub struct Candidate {
     pub pin: Option<SessionId>,
     /// The session of the worker that had the partition before it restarted, if it is another one than the owner.
     pub previous_owner: Option<SessionId>,
+    /// The rack of its preferred leader at the target, if a session is in that rack.
+    pub rack: Option<RackNumber>,
 }
 
 /// The current owner of a partition.
@@ -90,6 +99,10 @@ impl PlanInput {
             true => Availability::Leaving,
             false => Availability::Present(session.weight),
         };
+        let names = BTreeSet::from_iter(live.clone().filter_map(|(_, session)| session.rack.as_ref()));
+        let names = Vec::from_iter(names);
+        let number = |rack: Option<&Rack>| Some(RackNumber(names.binary_search(&rack?).ok()? as u32));
+        let racks = live.clone().filter_map(|(id, session)| Some((*id, number(session.rack.as_ref())?))).collect();
         let sessions = live.map(|(id, session)| (*id, availability(*id, session))).collect();
         let candidate = |(id, row, topic): (&RoutePartition, &PartitionRow, &Topic)| {
             let partition = id.clone();
@@ -98,14 +111,15 @@ impl PlanInput {
             let place = place(row.assignment, lost);
             let destination = row.destination.as_ref().map(|sent| (sent.session, sent.cause));
             let pin = state.pinned_session(id, row);
-            Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None }
+            let rack = number(topic.leader_rack(id.partition));
+            Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None, rack }
         };
         let mut partitions = Vec::with_capacity(state.partitions_in(pool));
         state
             .routes_in(pool)
             .for_each(|(route, _)| partitions.extend(state.partitions_with_topics_of(route).map(candidate)));
         bug::shuffle(&mut partitions, Bug::UnorderedPlan);
-        Self { pool: pool.clone(), sessions, partitions, budget: 0, wave: 0 }
+        Self { pool: pool.clone(), sessions, racks, partitions, budget: 0, wave: 0 }
     }
 
     /// Marks sessions as missing: they keep their partitions and get no new ones.
@@ -131,6 +145,18 @@ impl PlanInput {
             Availability::Present(weight) => Some((*id, *weight)),
             Availability::Missing | Availability::Leaving => None,
         })
+    }
+
+    /// The groups of sessions that may exchange partitions to balance their throughput: those of each rack, or all
+    /// of them if no partition has a rack.
+    pub fn working_by_rack(&self) -> BTreeMap<Option<RackNumber>, BTreeMap<SessionId, Weight>> {
+        let has_racks = self.partitions.iter().any(|candidate| candidate.rack.is_some());
+        let mut groups = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (session, weight) in self.working() {
+            let rack = if has_racks { self.racks.get(&session).copied() } else { None };
+            groups.entry(rack).or_default().insert(session, weight);
+        }
+        groups
     }
 }
 

@@ -19,6 +19,32 @@ impl Level {
     }
 }
 
+/// How full a session may get with the partitions of its rack, in percent of an even share. Without a limit, the first
+/// worker with a rack, or the last one of a rack, would get a third of a large pool's partitions. It allows three racks
+/// with two, one and one workers, and equals the throughput above which load balancing begins.
+const RACK_SHARE_PERCENT_MAX: u128 = 150;
+
+/// The highest level to which racks fill a session.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limit {
+    partitions: u128,
+    weights: u128,
+}
+
+impl Limit {
+    /// Shares are rounded up as in `State::share`. So the least full session of a pool always has room.
+    pub fn new(partitions: usize, weights: impl Iterator<Item = Weight>) -> Self {
+        let (sessions, weights) =
+            weights.fold((0, 0), |(count, sum), weight| (count + 1, sum + u128::from(weight.number())));
+        Self { partitions: (partitions as u128 + sessions).saturating_sub(1), weights }
+    }
+
+    pub fn allows(self, level: Level) -> bool {
+        level.count as u128 * self.weights * 100
+            <= self.partitions * u128::from(level.weight.number()) * RACK_SHARE_PERCENT_MAX
+    }
+}
+
 impl Ord for Level {
     fn cmp(&self, other: &Self) -> Ordering {
         let product = |count: usize, weight: Weight| count as u128 * u128::from(weight.number());

@@ -8,6 +8,10 @@
 //! Loads: count partitions that stay or have a destination --> Placing: place the rest --> Shifting: balance
 //! ```
 //!
+//! A partition is *local* on a session in its rack, and a *stray* if it has a rack and is on another session. A session
+//! *has room* while one more partition keeps it within the `Limit`. Each optional move brings a session closer to that
+//! limit, makes one more partition local, or makes levels more even, and none undoes an earlier aim. So the moves end.
+//!
 //! Nearly every partition stays on its session, so counting one must be cheap: two pushes. The orders are built from
 //! the counts afterwards.
 
@@ -16,8 +20,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::SessionId;
 use common::weight::Weight;
 
-use super::input::{Candidate, PlanInput};
-use super::level::Level;
+use super::input::{Candidate, PlanInput, RackNumber};
+use super::level::{Level, Limit};
+use super::order::Order;
 use crate::table::DesiredState;
 
 /// The index of a session among those that accept partitions, ordered by age.
@@ -33,14 +38,21 @@ pub(super) struct Loads<'a> {
     loads: Vec<Load<'a>>,
     /// For each topic, the session of each of its partitions.
     of_topic: Vec<Vec<SessionIndex>>,
+    /// The number of strays of each rack, without pinned ones.
+    stray_counts: BTreeMap<RackNumber, usize>,
+    /// The strays that their sessions could release.
+    strays: Vec<(SessionIndex, &'a Candidate)>,
 }
 
 struct Load<'a> {
     weight: Weight,
+    rack: Option<RackNumber>,
     /// The partitions that it has or will get.
     count: usize,
     /// How many of these are pinned to it.
     pinned: usize,
+    /// How many of the others are local.
+    local: usize,
     /// The partitions that it runs and could release.
     running: Vec<(TopicNumber, &'a Candidate)>,
 }
@@ -58,15 +70,22 @@ impl Load<'_> {
     fn with_one_more(&self) -> Level {
         self.level(self.count + 1)
     }
+
+    fn is_local(&self, candidate: &Candidate) -> bool {
+        self.rack.is_some() && self.rack == candidate.rack
+    }
 }
 
 impl<'a> Loads<'a> {
     /// Starts with no partitions assigned.
     pub(super) fn new(input: &PlanInput, topics: usize) -> Self {
         let share = input.partitions.len().div_ceil(input.sessions.len().max(1));
-        let load = |weight| Load { weight, count: 0, pinned: 0, running: Vec::with_capacity(share) };
-        let (sessions, loads) = input.working().map(|(session, weight)| (session, load(weight))).unzip();
-        Self { sessions, loads, of_topic: vec![Vec::new(); topics] }
+        let load = |(session, weight)| {
+            let rack = input.racks.get(&session).copied();
+            (session, Load { weight, rack, count: 0, pinned: 0, local: 0, running: Vec::with_capacity(share) })
+        };
+        let (sessions, loads) = input.working().map(load).unzip();
+        Self { sessions, loads, of_topic: vec![Vec::new(); topics], stray_counts: BTreeMap::new(), strays: Vec::new() }
     }
 
     fn index(&self, session: SessionId) -> Option<SessionIndex> {
@@ -88,7 +107,11 @@ impl<'a> Loads<'a> {
         let Some(index) = self.index(session) else { return false };
         self.count(index, topic, candidate);
         if candidate.desired == DesiredState::Run && self.pinned(candidate).is_none() {
-            self.loads[index].running.push((topic, candidate));
+            let load = &mut self.loads[index];
+            load.running.push((topic, candidate));
+            if candidate.rack.is_some() && !load.is_local(candidate) {
+                self.strays.push((index, candidate));
+            }
         }
         true
     }
@@ -100,26 +123,36 @@ impl<'a> Loads<'a> {
     }
 
     fn count(&mut self, index: SessionIndex, topic: TopicNumber, candidate: &Candidate) {
+        let is_pinned = candidate.pin == Some(self.sessions[index]);
         let load = &mut self.loads[index];
         load.count += 1;
-        load.pinned += usize::from(candidate.pin == Some(self.sessions[index]));
+        if is_pinned {
+            load.pinned += 1;
+        } else if load.is_local(candidate) {
+            load.local += 1;
+        } else if let Some(rack) = candidate.rack {
+            *self.stray_counts.entry(rack).or_default() += 1;
+        }
         self.of_topic[topic].push(index);
     }
 
-    /// Starts placing the remaining partitions, after all others are counted.
-    pub(super) fn place(self) -> Placing<'a> {
-        let key = |(index, load): (SessionIndex, &Load<'_>)| (load.with_one_more(), Level::zero(), index);
-        let by_least = self.loads.iter().enumerate().map(key).collect();
-        Placing { loads: self, by_least, topic: None }
+    /// Starts placing this many remaining partitions, after all others are counted.
+    pub(super) fn place(self, remaining: usize) -> Placing<'a> {
+        let counted: usize = self.loads.iter().map(|load| load.count).sum();
+        let limit = Limit::new(counted + remaining, self.loads.iter().map(|load| load.weight));
+        let key = |(index, load): (SessionIndex, &Load<'_>)| (load.rack, (load.with_one_more(), Level::zero(), index));
+        let by_least = Order::new(self.loads.iter().enumerate().map(key));
+        Placing { loads: self, limit, by_least, topic: None }
     }
 }
 
 /// Places partitions, topic by topic.
 pub(super) struct Placing<'a> {
     loads: Loads<'a>,
+    limit: Limit,
     /// Ordered by the level with one more partition, then by the level within the current topic, then by age: the field
     /// order is the policy.
-    by_least: BTreeSet<(Level, Level, SessionIndex)>,
+    by_least: Order<(Level, Level, SessionIndex)>,
     /// The current topic, and how many of its partitions each session has. All other sessions count as zero in the
     /// order.
     topic: Option<(TopicNumber, BTreeMap<SessionIndex, usize>)>,
@@ -127,20 +160,38 @@ pub(super) struct Placing<'a> {
 
 impl<'a> Placing<'a> {
     /// Assigns a partition to the session with the lowest level after adding it; `None` if there is no session.
-    pub(super) fn take_least(&mut self, topic: TopicNumber) -> Option<SessionId> {
-        if self.topic.as_ref().is_none_or(|(placed, _)| *placed != topic) {
-            self.begin(topic);
-        }
-        let (_, of_topic, index) = self.by_least.pop_first()?;
-        let load = &mut self.loads.loads[index];
-        load.count += 1;
-        self.by_least.insert((load.with_one_more(), load.level(of_topic.count + 1), index));
+    pub(super) fn take_least(&mut self, topic: TopicNumber, candidate: &Candidate) -> Option<SessionId> {
+        self.begin(topic);
+        self.take(self.by_least.first()?, topic, candidate)
+    }
+
+    /// The same among the sessions of the partition's rack; `None` if none has room.
+    pub(super) fn take_least_in_rack(&mut self, topic: TopicNumber, candidate: &Candidate) -> Option<SessionId> {
+        let rack = candidate.rack?;
+        self.begin(topic);
+        let least = self.by_least.first_in(rack).filter(|(level, ..)| self.limit.allows(*level))?;
+        self.take(least, topic, candidate)
+    }
+
+    fn take(
+        &mut self,
+        key: (Level, Level, SessionIndex),
+        topic: TopicNumber,
+        candidate: &Candidate,
+    ) -> Option<SessionId> {
+        let (_, of_topic, index) = key;
+        self.loads.count(index, topic, candidate);
+        let load = &self.loads.loads[index];
+        self.by_least.replace(load.rack, key, (load.with_one_more(), load.level(of_topic.count + 1), index));
         self.topic.as_mut()?.1.insert(index, of_topic.count + 1);
         Some(self.loads.sessions[index])
     }
 
     /// Adds the counts of a topic to the order, and removes those of the previous topic.
     fn begin(&mut self, topic: TopicNumber) {
+        if self.topic.as_ref().is_some_and(|(placed, _)| *placed == topic) {
+            return;
+        }
         self.end_topic();
         let mut counts = BTreeMap::new();
         for index in &self.loads.of_topic[topic] {
@@ -161,29 +212,33 @@ impl<'a> Placing<'a> {
 
     fn reorder(&mut self, index: SessionIndex, before: usize, after: usize) {
         let load = &self.loads.loads[index];
-        self.by_least.remove(&(load.with_one_more(), load.level(before), index));
-        self.by_least.insert((load.with_one_more(), load.level(after), index));
+        let key = |count| (load.with_one_more(), load.level(count), index);
+        self.by_least.replace(load.rack, key(before), key(after));
     }
 
-    /// Starts moving partitions for balancing, after all others are placed.
-    pub(super) fn shift(mut self) -> Shifting<'a> {
-        self.end_topic();
-        let Self { loads: Loads { sessions, loads, .. }, by_least, .. } = self;
-        let by_least = by_least.into_iter().map(|(level, _, index)| (level, index)).collect();
+    /// Starts the optional moves, after all other partitions are placed.
+    pub(super) fn shift(self) -> Shifting<'a> {
+        let Self { loads: Loads { sessions, loads, stray_counts, strays, .. }, limit, .. } = self;
+        let key = |(index, load): (SessionIndex, &Load<'_>)| (load.rack, (load.with_one_more(), index));
+        let by_least = Order::new(loads.iter().enumerate().map(key));
         let by_most = loads.iter().enumerate().map(|(index, load)| (load.now(), index)).collect();
-        Shifting { sessions, loads, by_least, by_most, giving: BTreeMap::new() }
+        Shifting { sessions, loads, limit, stray_counts, strays, by_least, by_most, giving: BTreeMap::new() }
     }
 }
 
-/// Moves partitions from the fullest to the least full session.
+/// Moves strays to their racks, or partitions from the fullest to the least full session.
 pub(super) struct Shifting<'a> {
     sessions: Vec<SessionId>,
     loads: Vec<Load<'a>>,
+    limit: Limit,
+    stray_counts: BTreeMap<RackNumber, usize>,
+    strays: Vec<(SessionIndex, &'a Candidate)>,
     /// Ordered by the level with one more partition, then by age.
-    by_least: BTreeSet<(Level, SessionIndex)>,
+    by_least: Order<(Level, SessionIndex)>,
     /// Ordered by level. Excludes sessions that cannot release any partition.
     by_most: BTreeSet<(Level, SessionIndex)>,
-    giving: BTreeMap<SessionIndex, Giving<'a>>,
+    /// By session, and by whether the partitions are local.
+    giving: BTreeMap<(SessionIndex, bool), Giving<'a>>,
 }
 
 /// The partitions that a session can release. Built when it first releases one.
@@ -197,9 +252,10 @@ struct Giving<'a> {
 }
 
 impl<'a> Giving<'a> {
-    fn of(running: &[(TopicNumber, &'a Candidate)]) -> Self {
+    /// Takes the local partitions of a session, or the others.
+    fn of(load: &Load<'a>, is_local: bool) -> Self {
         let mut giving = Self::default();
-        for (topic, candidate) in running {
+        for (topic, candidate) in load.running.iter().filter(|(_, candidate)| load.is_local(candidate) == is_local) {
             match candidate.previous_owner {
                 Some(previous_owner) => giving.away.entry(previous_owner).or_default().push(candidate),
                 None => giving.of_topic.entry(*topic).or_default().push(candidate),
@@ -224,39 +280,91 @@ impl<'a> Giving<'a> {
 }
 
 impl<'a> Shifting<'a> {
-    /// Moves one partition from the fullest session to the least full one, if that makes levels more even.
+    /// Moves one stray to the least full session of its rack, if that has room. `shift_one` does not know which
+    /// partitions have moved, so a plan uses only one of the two.
+    pub(super) fn return_stray(&mut self) -> Option<(SessionId, &'a Candidate)> {
+        while let Some((from, candidate)) = self.strays.pop() {
+            let rack = candidate.rack.expect("a stray has a rack");
+            if let Some(to) = self.room_in(rack) {
+                self.stray_counts.entry(rack).and_modify(|count| *count -= 1);
+                return Some(self.transfer(from, to, candidate));
+            }
+        }
+        None
+    }
+
+    /// Moves one partition from the fullest session to the least full one that may get it, if that makes levels more
+    /// even. Local partitions move last.
     pub(super) fn shift_one(&mut self) -> Option<(SessionId, &'a Candidate)> {
         loop {
-            let (least, to) = *self.by_least.first()?;
+            let (least, _) = self.by_least.first()?;
             let (most, from) = *self.by_most.last()?;
             if most <= least {
                 return None;
             }
-            let giving = self.giving.entry(from).or_insert_with(|| Giving::of(&self.loads[from].running));
-            if let Some(candidate) = giving.give_one(self.sessions[to]) {
-                self.set_count(from, -1);
-                self.set_count(to, 1);
-                return Some((self.sessions[from], candidate));
+            for is_local in [false, true] {
+                let Some(to) = self.receiver(&self.loads[from], is_local) else { continue };
+                let giving =
+                    self.giving.entry((from, is_local)).or_insert_with(|| Giving::of(&self.loads[from], is_local));
+                if let Some(candidate) = giving.give_one(self.sessions[to]) {
+                    return Some(self.transfer(from, to, candidate));
+                }
             }
             // None of its partitions can move. Continue with the other sessions.
             self.by_most.pop_last();
         }
     }
 
-    /// Whether a session is fuller than another one would be with one more partition. Ignores sessions with only pinned
-    /// partitions.
+    /// Whether a stray has room in its rack, or a session is fuller than another one would be with one of its
+    /// partitions. Ignores pinned partitions.
     pub(super) fn are_uneven(&self) -> bool {
-        let most = self.loads.iter().filter(|load| load.count > load.pinned).map(Load::now).max();
-        let least = self.loads.iter().map(Load::with_one_more).min();
-        most > least
+        let is_ahead = |load: &Load<'_>| {
+            load.count > load.pinned + load.local && self.receiver(load, false).is_some()
+                || load.local > 0 && self.receiver(load, true).is_some()
+        };
+        self.loads.iter().any(is_ahead)
+            || self.stray_counts.iter().any(|(rack, count)| *count > 0 && self.room_in(*rack).is_some())
     }
 
-    fn set_count(&mut self, index: SessionIndex, change: isize) {
+    /// The least full session of a rack, if it has room.
+    fn room_in(&self, rack: RackNumber) -> Option<SessionIndex> {
+        let (level, index) = self.by_least.first_in(rack)?;
+        self.limit.allows(level).then_some(index)
+    }
+
+    /// The session that should get a partition of this one. A local partition leaves its rack only if the session is
+    /// above the limit, and the rack has no room.
+    fn receiver(&self, load: &Load<'_>, is_local: bool) -> Option<SessionIndex> {
+        let (_, least) = self.by_least.first()?;
+        let to = if is_local {
+            let elsewhere = (!self.limit.allows(load.now())).then_some(least);
+            self.room_in(load.rack?).or(elsewhere)?
+        } else {
+            least
+        };
+        (load.now() > self.loads[to].with_one_more()).then_some(to)
+    }
+
+    fn transfer(
+        &mut self,
+        from: SessionIndex,
+        to: SessionIndex,
+        candidate: &'a Candidate,
+    ) -> (SessionId, &'a Candidate) {
+        self.add(from, candidate, -1);
+        self.add(to, candidate, 1);
+        (self.sessions[from], candidate)
+    }
+
+    fn add(&mut self, index: SessionIndex, candidate: &Candidate, change: isize) {
         let load = &mut self.loads[index];
-        self.by_least.remove(&(load.with_one_more(), index));
+        let before = (load.with_one_more(), index);
         let gives = self.by_most.remove(&(load.now(), index));
         load.count = load.count.checked_add_signed(change).expect("a load is never negative");
-        self.by_least.insert((load.with_one_more(), index));
+        if load.is_local(candidate) {
+            load.local = load.local.checked_add_signed(change).expect("a local partition was counted");
+        }
+        self.by_least.replace(load.rack, before, (load.with_one_more(), index));
         if gives {
             self.by_most.insert((load.now(), index));
         }

@@ -9,7 +9,7 @@
 //!
 //! Each pool is planned separately: its sessions copy its routes, and other pools have no influence.
 //! There are no labels or selectors: if a worker could match several, "even" would have no unique meaning, and one move
-//! could require a chain of others.
+//! could require a chain of others. A session and a partition have at most one rack, which is only a preference.
 //!
 //! Invariants, each with a property test:
 //!
@@ -29,7 +29,16 @@
 //! - P11 a missing session keeps its partitions and gets no new ones
 //! - P12 a pinned partition moves to its worker in a wave, if that worker accepts partitions; otherwise the pin has no
 //!   effect
-//! - P13 optional releases are limited to one wave: first for pins, then for balancing
+//! - P13 optional releases are limited to one wave: first for pins, then for racks, then for balancing
+//!
+//! With racks, these replace the even counts of P5, P6, P8 and P9. P3 holds when the released partitions are assigned
+//! and no wave follows.
+//!
+//! - R1 a partition goes to a session in the rack of its preferred leader at the target, unless each of those would
+//!   exceed 150 % of an even share
+//! - R2 the sessions of a rack are even, and the remaining partitions go to the least full sessions of the pool
+//! - R3 moves to a rack use the budget, and end
+//! - R4 racks that no session shares with a partition change no plan
 //!
 //! Planning takes O((P + N) log N): it visits each partition once and finds its session by binary search.
 
@@ -38,22 +47,26 @@ mod level;
 mod loads;
 #[cfg(test)]
 mod operators_test;
+mod order;
 pub mod preview;
 #[cfg(test)]
 mod properties_test;
+#[cfg(test)]
+mod racks_test;
 mod traffic;
 #[cfg(test)]
 mod traffic_test;
 
 use std::fmt;
+use std::iter::from_fn;
 
 use common::ids::{PoolName, RoutePartition, SessionId};
 use common::reason::Reason;
 
 use crate::table::{Cause, DesiredState, Move, Step};
-use loads::{Loads, Placing, TopicNumber};
+use loads::{Loads, Placing, Shifting, TopicNumber};
 
-pub use input::{Availability, Candidate, Place, PlanInput, WAVE_MAX};
+pub use input::{Availability, Candidate, Place, PlanInput, RackNumber, WAVE_MAX};
 pub use preview::{Shift, preview};
 pub use traffic::{Flow, LoadPlan, Traffic, even_out};
 
@@ -64,8 +77,8 @@ pub struct Plan {
     pub moves: Vec<Move>,
     /// The partitions that no session copies after these moves.
     pub waiting: Vec<Waiting>,
-    /// Whether a session will still be fuller than another one would be with one more partition, because its partitions
-    /// cannot move yet or the budget is used up. Ignores partitions that are pinned to the session.
+    /// Whether a session will still be fuller than another one would be with one more partition, or a partition outside
+    /// a rack with room, because partitions cannot move yet or the budget is used up. Ignores pinned partitions.
     pub is_uneven: bool,
 }
 
@@ -87,13 +100,11 @@ pub fn plan(input: &PlanInput) -> Plan {
     }
     let Sorting { mut plan, mut loads, to_place, wave } = sorting;
     let free = place_sent(&mut plan, &mut loads, to_place);
-    let mut placing = loads.place();
+    let mut placing = loads.place(free.len());
+    let free = place_in_racks(&mut plan, &mut placing, free);
     place_free(&mut plan, &mut placing, free, &input.pool);
     let mut shifting = placing.shift();
-    for _ in 0..input.budget.min(wave) {
-        let Some((from, candidate)) = shifting.shift_one() else { break };
-        plan.release(candidate, from, Cause::Balance);
-    }
+    release_optional(&mut plan, &mut shifting, input.budget.min(wave));
     plan.is_uneven = shifting.are_uneven();
     plan.moves.sort_by_cached_key(|step| step.partition.clone());
     plan
@@ -187,16 +198,41 @@ fn place_sent<'a>(plan: &mut Plan, loads: &mut Loads<'a>, all: Vec<OfTopic<'a>>)
     free
 }
 
+/// Assigns partitions to sessions in their racks, while those have room. Returns the other partitions.
+fn place_in_racks<'a>(plan: &mut Plan, placing: &mut Placing<'_>, mut free: Vec<OfTopic<'a>>) -> Vec<OfTopic<'a>> {
+    free.retain(|(topic, candidate)| {
+        let Some(to) = placing.take_least_in_rack(*topic, candidate) else { return true };
+        if let Place::Vacant(unassigned_reason) = candidate.place {
+            plan.push(candidate, Step::Assign { to }, Cause::from(unassigned_reason));
+        }
+        false
+    });
+    free
+}
+
 /// Assigns each remaining partition to the session with the lowest fill level, then the fewest partitions of the topic,
 /// then the greatest age.
 fn place_free(plan: &mut Plan, placing: &mut Placing<'_>, free: Vec<OfTopic<'_>>, pool: &PoolName) {
     for (topic, candidate) in free {
-        let session = placing.take_least(topic);
+        let session = placing.take_least(topic, candidate);
         let Place::Vacant(unassigned_reason) = candidate.place else { continue };
         match session {
             Some(to) => plan.push(candidate, Step::Assign { to }, Cause::from(unassigned_reason)),
             None => plan.wait(candidate, Reason::Waiting { text: format!("no worker of pool {pool} takes work") }),
         }
+    }
+}
+
+/// Releases partitions for their racks. Only a wave without such moves balances, so that few partitions move twice.
+fn release_optional(plan: &mut Plan, shifting: &mut Shifting<'_>, releases_max: usize) {
+    let mut cause = Cause::Rack;
+    let mut releases = Vec::from_iter(from_fn(|| shifting.return_stray()).take(releases_max));
+    if releases.is_empty() {
+        cause = Cause::Balance;
+        releases.extend(from_fn(|| shifting.shift_one()).take(releases_max));
+    }
+    for (from, candidate) in releases {
+        plan.release(candidate, from, cause);
     }
 }
 

@@ -32,7 +32,7 @@ fn desired() -> impl Strategy<Value = DesiredState> {
 }
 
 /// Half of all weights are the default.
-fn weight() -> impl Strategy<Value = Weight> {
+pub(super) fn weight() -> impl Strategy<Value = Weight> {
     prop_oneof![Just(Weight::default()), (1u32..=7).prop_map(|number| Weight::try_from(number).unwrap())]
 }
 
@@ -65,7 +65,16 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
                 let requested = |to: Option<Index>| to.map(|to| session(to.index(SESSIONS_MAX + 1)));
                 let (destination, pin) = (requested(destination).map(|to| (to, Cause::Operator)), requested(pin));
                 let (partition, epoch) = (partition(number, index), Epoch(epoch));
-                partitions.push(Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None });
+                partitions.push(Candidate {
+                    partition,
+                    epoch,
+                    place,
+                    desired,
+                    destination,
+                    pin,
+                    previous_owner: None,
+                    rack: None,
+                });
             }
         }
         let sessions = sessions.into_iter().enumerate().map(|(n, availability)| (session(n), availability)).collect();
@@ -76,7 +85,16 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
 /// A new partition without any operator command.
 pub(super) fn fresh(partition: RoutePartition) -> Candidate {
     let (place, desired) = (Place::Vacant(UnassignedReason::New), DesiredState::Run);
-    Candidate { partition, epoch: Epoch(0), place, desired, destination: None, pin: None, previous_owner: None }
+    Candidate {
+        partition,
+        epoch: Epoch(0),
+        place,
+        desired,
+        destination: None,
+        pin: None,
+        previous_owner: None,
+        rack: None,
+    }
 }
 
 /// Running topics on sessions of equal weight, placed by planning from an empty table.
@@ -130,7 +148,7 @@ pub(super) fn applied(input: &PlanInput, plan: &Plan) -> PlanInput {
             (step, place) => panic!("{step:?} of a partition at {place:?}"),
         }
         let is_choice = step.cause.is_choice() && matches!(step.step, Step::Release { .. });
-        after.budget -= usize::from(is_choice && step.cause == Cause::Balance);
+        after.budget -= usize::from(is_choice && step.cause.needs_budget());
         after.wave -= usize::from(is_choice);
     }
     after
@@ -324,6 +342,7 @@ fn a_plan_is_printed_with_one_line_per_move() {
         destination: None,
         pin: None,
         previous_owner: None,
+        rack: None,
     };
     let input = PlanInput {
         sessions: BTreeMap::from([(session(0), PRESENT), (session(1), PRESENT)]),

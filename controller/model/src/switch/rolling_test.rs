@@ -123,6 +123,7 @@ fn a_topic_that_cannot_roll_stays_one_way_unless_it_was_named() {
         may_read: true,
         may_write: true,
         reports_authorized_operations: true,
+        leader_racks: Default::default(),
     };
     let plain =
         ClusterTopic { cluster: "west".parse().unwrap(), description: description.clone(), is_compacted: false };

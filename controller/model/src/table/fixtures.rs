@@ -7,6 +7,7 @@ use common::ids::{
     TopicId, TopicName, WorkerId,
 };
 use common::offsets::StartPosition;
+use common::rack::Rack;
 use common::reason::Reason;
 use common::weight::Weight;
 
@@ -53,6 +54,7 @@ pub fn register_in(pool: PoolName, number: u8, worker: u8, replaces: Option<Sess
         weight: Weight::default(),
         pool,
         replaces,
+        rack: None,
     }
 }
 
@@ -70,10 +72,30 @@ pub fn ready(state: &State, route: RouteName, topic: TopicName, ids: u128, parti
         route,
         incarnation,
         seen: state.revision,
+        leader_racks: None,
         target: topic.clone(),
         topic,
         finding,
     }])
+}
+
+pub fn rack(number: u8) -> Rack {
+    Rack::new(format!("z{number}")).unwrap()
+}
+
+/// Gives a registration a rack.
+pub fn in_rack(mut command: Command, number: u8) -> Command {
+    let Command::RegisterSession { rack: own, .. } = &mut command else { panic!("{command:?}") };
+    *own = Some(rack(number));
+    command
+}
+
+/// Gives a report a rack for each partition.
+pub fn led_from(mut command: Command, numbers: &[u8]) -> Command {
+    let Command::ReportTopics(reports) = &mut command else { panic!("{command:?}") };
+    let racks = Vec::from_iter(numbers.iter().copied().map(rack));
+    reports[0].leader_racks = Some(racks.iter().map(Some).collect());
+    command
 }
 
 pub fn waiting(state: &State, reason: Reason) -> Command {
@@ -83,6 +105,7 @@ pub fn waiting(state: &State, reason: Reason) -> Command {
         route: route(0),
         incarnation,
         seen: state.revision,
+        leader_racks: None,
         target: topic(0),
         topic: topic(0),
         finding,

@@ -74,6 +74,7 @@ pub use types::fence::{Fence, FencedTopic};
 pub use types::handover::{
     Cursor, HandedTopic, Handover, LastKnown, Loss, SettledRange, SettledRecords, StrandedAction,
 };
+pub use types::leader_racks::LeaderRacks;
 pub use types::outcome::{Effect, Outcome, Rejection};
 pub use types::request_id::RequestId;
 pub use types::schema_ids::{CopiedIds, IdPair, Validity};

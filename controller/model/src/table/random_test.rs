@@ -7,7 +7,9 @@ use common::reason::Reason;
 use proptest::prelude::*;
 
 use super::commands::rolling_test::{TestSwitch, rolling};
-use super::fixtures::{cluster, done, ready, register_in, route, session, settings, topic, try_do};
+use super::fixtures::{
+    cluster, done, in_rack, led_from, rack, ready, register_in, route, session, settings, topic, try_do,
+};
 use super::types::command::{Finding, Release, TopicReport};
 use super::*;
 use crate::table::SwitchKind;
@@ -48,7 +50,8 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
             partition: (c > 4).then_some(Partition(c % 4)),
             accept_foreign_offsets: a > 2,
         },
-        9..=13 => ready(state, r, t, 1 + u128::from(c / 8), 1 + c % 4, u64::from(b)),
+        9..=12 => ready(state, r, t, 1 + u128::from(c / 8), 1 + c % 4, u64::from(b)),
+        13 => led_from(ready(state, r, t, 1 + u128::from(c / 8), 1 + c % 4, u64::from(b)), &[a % 2, b % 3]),
         14 => {
             let incarnation = state.routes.get(&r).map_or(Revision(0), |route| route.incarnation);
             let finding = Finding::Waiting(Reason::Paused);
@@ -56,6 +59,7 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
                 route: r,
                 incarnation,
                 seen: state.revision,
+                leader_racks: None,
                 target: t.clone(),
                 topic: t,
                 finding,
@@ -63,7 +67,12 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
         }
         15..=17 => {
             let replaces = state.session_of(&WorkerId::new(format!("w{}", a % 5)).unwrap());
-            register_in(pool(c), a % 5 + 10 * (b % 25), a % 5, replaces)
+            let register = register_in(pool(c), a % 5 + 10 * (b % 25), a % 5, replaces);
+            if kind == 17 { in_rack(register, b % 3) } else { register }
+        }
+        18 if c == 0 => Command::NoteRack { session: s, rack: rack(b % 3) },
+        18 if c == 1 => {
+            Command::NoteLeaderRacks { route: r, topic: t, racks: [Some(&rack(b % 3)), None].into_iter().collect() }
         }
         18 => Command::DrainSession { session: s },
         19 => {
@@ -91,7 +100,11 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
         40 => Command::UndrainWorker { worker: WorkerId::new(format!("w{}", b % 5)).unwrap() },
         41 => {
             let run = state.balance.run().map(|run| run.since);
-            Command::Settle { sessions: vec![s], run: if c.is_multiple_of(2) { run } else { None } }
+            Command::Settle {
+                sessions: vec![s],
+                run: if c.is_multiple_of(2) { run } else { None },
+                seen: (b > 1).then_some(state.revision),
+            }
         }
         42 => Command::HoldMoves { pool: pool(c), lost: 2, registered: 3, lasts: Duration::from_secs(30) },
         43 => Command::EndHold { pool: (c > 4).then(|| pool(c)), reason: "test".into() },

@@ -262,6 +262,7 @@ fn a_topic_waits_while_another_one_writes_to_its_target() {
         route: route(0),
         incarnation,
         seen: state.revision,
+        leader_racks: None,
         topic: topic(2),
         target: topic(2),
         finding,

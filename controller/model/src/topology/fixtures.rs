@@ -156,6 +156,7 @@ impl Table {
             route: name(route),
             incarnation: self.0.routes()[&name::<RouteName>(route)].incarnation,
             seen: self.0.revision(),
+            leader_racks: None,
             topic: name(topic),
             target: name(target),
             finding,

@@ -217,7 +217,7 @@ impl Served {
         let worker = WorkerId::new(id).unwrap();
         let (address, software, weight) = ("here:1".into(), "1.2".into(), Weight::try_from(3).unwrap());
         let pool = PoolName::default();
-        let hello = Hello { worker, session, address, software, weight, pool, fleet: None };
+        let hello = Hello { worker, session, address, software, weight, pool, rack: None, fleet: None };
         let worker = Worker { session, up, down };
         worker.say(Up::Hello(hello)).await;
         worker.say(Up::Inventory(Inventory::default())).await;

@@ -45,7 +45,7 @@ pub fn shifts(state: &State, moves_max: Option<u32>) -> Vec<Shift> {
     let mut all = Vec::new();
     for input in PlanInput::at_rest(state) {
         let shifts = preview(&input, left);
-        left -= shifts.iter().filter(|shift| shift.cause == Cause::Balance).count();
+        left -= shifts.iter().filter(|shift| shift.cause.needs_budget()).count();
         all.extend(shifts);
     }
     all

@@ -47,6 +47,7 @@ pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
             copied_bytes_per_second: session.and_then(|_| observed.copy_rate(worker.session, partitions)),
             weight: session.map(|session| session.weight.number()).unwrap_or_default(),
             pool: worker.pool.to_string(),
+            rack: worker.rack.as_ref().map(ToString::to_string).unwrap_or_default(),
         })
     };
     state.workers().iter().filter_map(row).collect()

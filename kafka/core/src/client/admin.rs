@@ -8,11 +8,13 @@
 //! `batches` copies record batches whole. A `NextOffset` is the offset of the next record to read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::known_clusters::ClusterIdentity;
 use common::offsets::NextOffset;
+use common::rack::Rack;
 use common::reason::Side;
 
 use crate::client::acl::{Acl, ScramUser};
@@ -375,6 +377,17 @@ pub struct TopicDescription {
     pub may_write: bool,
     /// Whether the cluster has reported the authorized operations.
     pub reports_authorized_operations: bool,
+    /// The rack of each partition's preferred leader, which is its first replica. Empty if no running broker has a rack.
+    pub leader_racks: Arc<[BrokerRack]>,
+}
+
+/// What a Metadata response says about the rack of a broker.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BrokerRack {
+    /// The response does not list the broker, because it is stopped or fenced.
+    Unknown,
+    Unset,
+    In(Rack),
 }
 
 /// How many replicas a partition has.

@@ -66,6 +66,7 @@ impl ClusterAdmin for FakeAdmin {
                 may_read: is_omitted || !state.read_denied.contains(name),
                 may_write: is_omitted || !state.write_denied.contains(name),
                 reports_authorized_operations: !is_omitted,
+                leader_racks: Default::default(),
             })
         };
         Ok(topics.iter().map(describe).collect())

@@ -43,6 +43,7 @@ pub async fn run(site: Arc<Site>, name: String, mut dice: Dice) -> turmoil::Resu
                 total_memory_bytes: MEMORY_BYTES * usize::try_from(dice.between(1, 4))?,
             },
             weight: Weight::try_from(if dice.hits(WEIGHTY) { 3 } else { 1 })?,
+            rack: None,
             pool: site.pools.of_worker(&name, &mut dice),
         };
         let clock = Clock::draw(&mut dice);

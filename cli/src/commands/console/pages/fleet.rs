@@ -104,12 +104,15 @@ fn routes(view: View<'_>, routes: &Part<&Route>, history: &[RouteHistory]) -> Ma
 }
 
 fn workers(view: View<'_>, window: Window) -> Markup {
-    let columns = ["Worker", "State", "Pool", "Partitions>", "Throughput>", "Memory>", "Version"];
+    let has_racks = view.status.workers.iter().any(|worker| !worker.rack.is_empty());
+    let mut columns = vec!["Worker", "State", "Pool", "Rack", "Partitions>", "Throughput>", "Memory>", "Version"];
+    columns.retain(|column| has_racks || *column != "Rack");
     let row = |worker: &&Worker| {
         html! {
             td { (parts::worker(view, &worker.id)) }
             td { (state(&worker.state)) }
             td { (worker.pool) }
+            @if has_racks { td { (parts::text(&worker.rack)) } }
             td .number { (grouped(worker.partitions.into())) }
             td .number { (units::rate(worker.copied_bytes_per_second)) }
             td .number { (units::bytes(Some(worker.rss_bytes).filter(|bytes| *bytes > 0))) }

@@ -14,7 +14,11 @@ pub fn page(view: View<'_>, worker: &Worker, partitions: &Part<Assignment>) -> P
         if worker.state.starts_with("drain") { Action::Undrain(id.clone()) } else { Action::Drain(id.clone()) };
     let beside = html! {
         (parts::state(&worker.state))
-        span .aside { "pool " (worker.pool) " · version " (worker.version) " · " (parts::text(&worker.address)) }
+        span .aside {
+            "pool " (worker.pool)
+            @if !worker.rack.is_empty() { " · rack " (worker.rack) }
+            " · version " (worker.version) " · " (parts::text(&worker.address))
+        }
         (parts::button(view, &action))
     };
     let summary = [

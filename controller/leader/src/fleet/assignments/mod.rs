@@ -14,6 +14,8 @@ mod offsets_test;
 mod pools_test;
 pub mod push;
 #[cfg(test)]
+mod racks_test;
+#[cfg(test)]
 mod rebalance_test;
 pub mod reconcile;
 #[cfg(test)]

@@ -87,7 +87,8 @@ async fn a_new_leader_gives_the_share_that_the_one_before_owed() {
     drop((first, before));
     let (worker, session) = (WorkerId::new("w1").unwrap(), SessionId::from_number(101));
     let (address, software, weight, pool) = ("here".into(), "0".into(), Weight::default(), PoolName::default());
-    let join = Command::RegisterSession { session, worker, address, software, weight, pool, replaces: None };
+    let join =
+        Command::RegisterSession { session, worker, address, software, weight, pool, replaces: None, rack: None };
     log.propose(envelope(None, "test", join)).await.unwrap();
     let after = lead_over(log, clusters, settings()).await;
     let (_first, second) = (after.worker(0).await, after.worker(1).await);

@@ -14,12 +14,15 @@
 //! - A partition does not move until it has stayed on its worker for a cool-down. A new leader does not know how long
 //!   that is, so it waits for a full cool-down.
 //! - Exchanges are limited to one wave, which they share with balancing, joins and pins.
+//! - If partitions are assigned by rack, each rack is balanced by itself. Otherwise the busiest partitions would be the
+//!   ones that cross zones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use common::ids::PoolName;
-use model::planner::{Candidate, Flow, LoadPlan, Place, PlanInput, Traffic, even_out};
+use common::ids::{PoolName, SessionId};
+use common::weight::Weight;
+use model::planner::{Candidate, Flow, LoadPlan, Place, PlanInput, RackNumber, Traffic, even_out};
 use model::table::{Cause, Command, DesiredState, Exchange};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::info;
@@ -29,6 +32,9 @@ use crate::base::context::Context;
 use crate::base::tasks::End;
 use crate::observed::Observations;
 use crate::observed::meters::{self, Meter, Meters};
+
+/// The sessions that exchange partitions: those of a pool, or of one rack in it.
+type Group = (PoolName, Option<RackNumber>);
 
 /// Measures and balances until the leadership ends.
 pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Option<End> {
@@ -44,12 +50,12 @@ pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Op
         let before = under_way.clone();
         let plans = work.run(move || {
             observe(&of, &observed, now);
-            let even_out = |(pool, traffic)| (pool, even_out(&traffic));
+            let even_out = |(group, traffic)| (group, even_out(&traffic));
             traffic(&of, &observed.meters, &before, now).into_iter().map(even_out).collect::<Vec<_>>()
         });
-        for (pool, LoadPlan { exchanges, is_under_way }) in plans.await {
-            under_way.remove(&pool);
-            under_way.extend(is_under_way.then_some(pool));
+        for (group, LoadPlan { exchanges, is_under_way }) in plans.await {
+            under_way.remove(&group);
+            under_way.extend(is_under_way.then_some(group));
             if let Err(end) = propose(&context, exchanges).await {
                 return Some(end);
             }
@@ -85,13 +91,8 @@ async fn propose(context: &Context, exchanges: Vec<Exchange>) -> Result<(), End>
     Ok(())
 }
 
-/// The throughput of each pool that can be balanced now.
-fn traffic(
-    context: &Context,
-    meters: &Meters,
-    under_way: &BTreeSet<PoolName>,
-    now: Instant,
-) -> Vec<(PoolName, Traffic)> {
+/// The throughput of each group that can be balanced now.
+fn traffic(context: &Context, meters: &Meters, under_way: &BTreeSet<Group>, now: Instant) -> Vec<(Group, Traffic)> {
     let missing = context.missing();
     let mut inputs = PlanInput::now(&context.log.read());
     // Skip pools where optional moves are not allowed, partition counts are balanced first, or a worker is missing.
@@ -114,11 +115,22 @@ fn traffic(
             meter.as_ref().is_some_and(has_cooled) && may_move && context.sessions.is_copying(session, &partition);
         Some(Flow { partition, epoch: candidate.epoch, session, rate: meter.map_or(0, |meter| meter.rate), is_free })
     };
-    let traffic = |input: PlanInput| {
-        let sessions = input.working().collect();
-        let flows = input.partitions.iter().filter_map(flow).collect();
-        let is_under_way = under_way.contains(&input.pool);
-        (input.pool, Traffic { sessions, flows, is_under_way, budget: input.wave })
-    };
-    inputs.into_iter().map(traffic).collect()
+    let mut all = Vec::new();
+    for input in &inputs {
+        let groups = input.working_by_rack();
+        // An exchange needs two moves.
+        let budget = (input.wave / groups.len().max(1)).max(2);
+        for (rack, sessions) in groups {
+            let flows =
+                input.partitions.iter().filter(|candidate| is_on(candidate, &sessions)).filter_map(flow).collect();
+            let group = (input.pool.clone(), rack);
+            let is_under_way = under_way.contains(&group);
+            all.push((group, Traffic { sessions, flows, is_under_way, budget }));
+        }
+    }
+    all
+}
+
+fn is_on(candidate: &Candidate, sessions: &BTreeMap<SessionId, Weight>) -> bool {
+    matches!(candidate.place, Place::On(session) if sessions.contains_key(&session))
 }

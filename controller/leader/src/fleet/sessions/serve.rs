@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use super::late_rack;
 use super::leave::{Leaving, drain, leave};
 use super::worker_events::{self, WorkerEvents};
 use crate::base::context::Context;
@@ -59,6 +60,7 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
     };
     let session = hello.session;
     let worker = hello.worker.clone();
+    let rack = hello.rack.clone();
     // The worker is connected, so its session must not expire during the registration.
     context.sessions.hold(session, Instant::now() + context.config.lease);
     match register(&context, &server, hello).await {
@@ -81,7 +83,11 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
     let config = &context.config;
     down.send(Down::Renewed(context.renewal(0)));
     let number = context.sessions.attach(session, down, Instant::now() + config.lease);
-    let (end, leaves) = listen(&context, &server, session, number, &mut up).await;
+    let (end, leaves) = tokio::select! {
+        biased;
+        ended = listen(&context, &server, session, number, &mut up) => ended,
+        never = late_rack::record(&context, session, rack) => match never {},
+    };
     context.sessions.detach(session, number, Instant::now() + config.reconnect_grace);
     server.observations.shares.forget(session);
     info!(%worker, %session, "a worker disconnected");
@@ -219,7 +225,7 @@ async fn detect_flapping(
 /// Registers a session if the table does not contain it. A worker that restarted in the same pool gets its own
 /// partitions back at once, unless its previous process is still connected or it restarts repeatedly.
 async fn register(context: &Context, server: &Server, hello: Hello) -> Result<(), Unregistered> {
-    let Hello { worker, session, address, software, weight, pool, fleet } = hello;
+    let Hello { worker, session, address, software, weight, pool, rack, fleet } = hello;
     if version::is_older(&software, PREVIOUS) {
         let text = format!(
             "worker {worker} runs release {software}, but controllers of release {RELEASE} admit only workers of \
@@ -260,7 +266,8 @@ async fn register(context: &Context, server: &Server, hello: Hello) -> Result<()
             return Err(in_use(", and it restarted too often within a minute: other workers get its partitions first"));
         }
     }
-    let command = Command::RegisterSession { session, worker, address, software, weight, pool, replaces };
+    let rack = if context.log.read().has_newest_format() { rack } else { None };
+    let command = Command::RegisterSession { session, worker, address, software, weight, pool, replaces, rack };
     context.propose(command).await?;
     if let Some(replaced) = replaces {
         context.sessions.remove(replaced, "its worker restarted");

@@ -74,6 +74,7 @@ fn all_objections_are_named_and_neither_a_mirror_nor_a_copied_topic_waits() {
         may_write: true,
         replication_factor: None,
         reports_authorized_operations: true,
+        leader_racks: Default::default(),
     };
     let evidence = Evidence {
         contents: Contents { foreign: Some(Foreign::Found(Partition(0))), ..Contents::default() },

@@ -13,6 +13,7 @@
 //! | `admission.rs` | whether the first copy of a topic may begin |
 //! | `targets/` | creating, growing and deleting target topics |
 //! | `settings/` | their settings |
+//! | `racks.rs` | the racks of their preferred leaders, for the planner |
 //! | `acls/` | permissions, users and quotas |
 //! | `existing_copies/` | where a route continues if its target has copies |
 //! | `markers/` | the markers of identical offsets |
@@ -50,6 +51,7 @@ mod outcome;
 mod pause;
 pub mod positions;
 pub mod preview;
+mod racks;
 pub(crate) mod requests;
 pub mod selection;
 pub mod settings;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::ids::TopicName;
 use model::table::command::{Finding, TopicReport};
-use model::table::{NewEvent, SyncChange, Topic};
+use model::table::{LeaderRacks, NewEvent, SyncChange, Topic};
 use tokio::time::Instant;
 
 use super::notes::Notes;
@@ -28,6 +28,8 @@ pub(crate) type Findings = BTreeMap<TopicName, Finding>;
 pub(crate) struct Inspection {
     /// Facts that are not in the table yet.
     pub reports: Vec<TopicReport>,
+    /// The changed racks of the topics without a report.
+    pub leader_racks: Vec<(TopicName, LeaderRacks)>,
     /// The committed offsets of their new partitions.
     pub committed: BTreeMap<TopicName, TopicOffsets>,
     /// Settings and ACLs of the target that the table does not have yet.

@@ -199,6 +199,7 @@ fn describe_with(
                     may_read: true,
                     may_write: true,
                     reports_authorized_operations: false,
+                    leader_racks: Default::default(),
                 })
             };
             Ok((names.into_iter().map(|name| (name.clone(), Ok(found(&name)))).collect(), true))

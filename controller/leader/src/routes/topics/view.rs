@@ -89,6 +89,7 @@ pub struct RouteView {
     /// For a reverse route: a source topic of somebody else that its inherited patterns match.
     pub foreign_match: Option<TopicName>,
     pub fleet: FleetId,
+    pub needs_racks: bool,
 }
 
 impl RouteView {
@@ -187,6 +188,7 @@ impl RouteView {
             }),
             foreign_match: OwnTopics::example_of(state, name).cloned(),
             fleet: state.fleet().clone(),
+            needs_racks: super::racks::are_needed(state, &route.settings.pool),
             settings: route.settings.clone(),
         })
     }

@@ -122,18 +122,35 @@ impl State {
             Command::SurveyRoute { route, incarnation } => self.end_discovery(&route, incarnation),
             Command::UpdateSynced { route, incarnation, changes } => self.update_synced(&route, incarnation, changes),
             Command::UpdateFence { cluster, topics } => self.update_fence(&cluster, topics),
-            Command::RegisterSession { session, worker, address, software, weight, pool, replaces } => {
+            Command::RegisterSession { session, worker, address, software, weight, pool, replaces, rack } => {
                 let draining = false;
                 let registered = stamp.revision;
                 let moves_left = 0;
-                let registered = Session { worker, address, software, weight, pool, draining, registered, moves_left };
+                let registered = Session {
+                    worker,
+                    address,
+                    software,
+                    weight,
+                    pool,
+                    rack,
+                    draining,
+                    registered,
+                    moves_left,
+                    owed_since: None,
+                };
                 self.register_session(stamp, session, registered, replaces)
+            }
+            Command::NoteRack { session, rack } => self.record_rack(stamp, session, rack),
+            Command::NoteLeaderRacks { route, topic, racks } => {
+                self.topic(&route, &topic)?;
+                self.record_leader_racks(stamp, &route, &topic, racks);
+                Ok(Effect::Done)
             }
             Command::DrainSession { session } => self.drain_session(stamp, session),
             Command::Rebalance { moves_max } => self.rebalance(stamp, moves_max),
             Command::Freeze => Ok(self.freeze(stamp)),
             Command::Unfreeze => Ok(self.unfreeze(stamp)),
-            Command::Settle { sessions, run } => Ok(self.settle(stamp, &sessions, run)),
+            Command::Settle { sessions, run, seen } => Ok(self.settle(stamp, &sessions, run, seen)),
             Command::DrainWorker { worker } => self.set_drained(stamp, &worker, true),
             Command::UndrainWorker { worker } => self.set_drained(stamp, &worker, false),
             Command::RemoveWorker { worker } => self.remove_worker(stamp, &worker),

@@ -10,9 +10,9 @@
 //!        Frozen <--------------------+
 //! ```
 //!
-//! The budget has two sources: the even share that a session is owed when it registers or accepts partitions again
-//! (`Session::moves_left`), and the rebalance that an operator runs. Each release for balance is charged to one of them, and
-//! refused if both are used up. The table stores the remaining budget, so it survives a change of the leader.
+//! The budget has two sources: the share that a session is owed when it registers, accepts partitions again, or its rack
+//! gets more partitions (`Session::moves_left`), and the rebalance that an operator runs. Each release for balance or for a
+//! rack is charged to one of them, and refused if both are used up. The table stores the remaining budget, so it survives a change of the leader.
 //!
 //! Load balancing exchanges partitions, so partition counts stay even and it needs no budget. The table refuses its
 //! moves while this budget is not used up.
@@ -39,16 +39,19 @@ impl State {
     /// How many partitions a session may take from others to be as full as they are. With P partitions and N sessions
     /// in its pool, its weight w and the total weight W, this is w (P + N - 1) / W, rounded down. With equal weights
     /// that is P / N, rounded up. A larger share would make the session fuller than the others.
-    pub(super) fn even_share(&self, session: SessionId) -> u32 {
+    ///
+    /// In addition, each partition that is led from the session's rack may have to move there.
+    pub(super) fn share(&self, session: SessionId) -> u32 {
         if self.is_draining(session) {
             return 0;
         }
-        let Session { weight, pool, .. } = &self.sessions()[&session];
+        let Session { weight, pool, rack, .. } = &self.sessions()[&session];
         let working = self.working_in(pool);
         let (count, weights) =
             working.fold((0, 0), |(count, weights), session| (count + 1, weights + u64::from(session.weight.number())));
         let share = u64::from(weight.number()) * (self.partitions_in(pool) as u64 + count - 1) / weights;
-        u32::try_from(share).unwrap_or(u32::MAX)
+        let of_rack = rack.as_ref().map_or(0, |rack| self.partitions_led_from(pool, rack));
+        u32::try_from(share + of_rack as u64).unwrap_or(u32::MAX)
     }
 
     /// Starts a rebalance. It replaces a running one that has another limit.
@@ -89,9 +92,17 @@ impl State {
 
     /// Records that sessions have their even share, and that the rebalance started by `run` has nothing left to move.
     /// Ignores sessions and rebalances that have ended meanwhile.
-    pub(super) fn settle(&mut self, stamp: &Stamp, sessions: &[SessionId], run: Option<Revision>) -> Effect {
+    pub(super) fn settle(
+        &mut self,
+        stamp: &Stamp,
+        sessions: &[SessionId],
+        run: Option<Revision>,
+        seen: Option<Revision>,
+    ) -> Effect {
         for id in sessions {
-            self.sessions.set_owed(*id, 0);
+            if self.sessions.get(id).is_some_and(|session| session.owed_since <= seen) {
+                self.sessions.set_owed(*id, 0);
+            }
         }
         if let Some(over) = self.balance.run().filter(|current| Some(current.since) == run) {
             self.balance = Balance::Idle;
@@ -106,8 +117,8 @@ impl State {
         let pool = &self.sessions[&from].pool;
         match cause {
             _ if cause.is_choice() && self.balance.is_frozen() => Some("moves for balance are frozen"),
-            Cause::Balance if pin == Some(from) => Some("it is pinned to its current worker"),
-            Cause::Balance if self.budget(pool) == 0 => Some("the budget for balancing moves is used up"),
+            Cause::Balance | Cause::Rack if pin == Some(from) => Some("it is pinned to its current worker"),
+            Cause::Balance | Cause::Rack if self.budget(pool) == 0 => Some("the budget for balancing moves is used up"),
             Cause::Load if pin.is_some() => Some("it is pinned"),
             Cause::Load if self.budget(pool) > 0 => Some("partition counts are still being balanced"),
             Cause::Load if self.holds.contains_key(pool) => Some("moves are held"),

@@ -46,9 +46,9 @@ fn balancing_moves_need_a_budget() {
         (0, Balance::Running(Run { since, moves_max: Some(1), moves: 1 }))
     );
     assert_eq!(refused(&mut state, release(0, Cause::Balance)), nothing);
-    done(&mut state, Command::Settle { sessions: vec![], run: Some(Revision(0)) });
+    done(&mut state, Command::Settle { sessions: vec![], run: Some(Revision(0)), seen: None });
     assert!(state.balance().run().is_some(), "a different rebalance has ended");
-    done(&mut state, Command::Settle { sessions: vec![], run: Some(since) });
+    done(&mut state, Command::Settle { sessions: vec![], run: Some(since), seen: None });
     assert_eq!(state.balance(), Balance::Idle);
     let over = format!("the rebalance of revision {since} ended; partitions moved: 1");
     assert_eq!(told(&state)[told(&state).len() - 2..], ["a rebalance started; move limit: 1".into(), over]);
@@ -76,7 +76,8 @@ fn a_workers_share_depends_on_its_weight() {
         let (worker, weight) = (WorkerId::new("w2").unwrap(), Weight::try_from(weight).unwrap());
         let (address, software, pool) = ("here".into(), "0".into(), PoolName::default());
         let session = session(2);
-        let join = Command::RegisterSession { session, worker, address, software, weight, pool, replaces: None };
+        let join =
+            Command::RegisterSession { session, worker, address, software, weight, pool, replaces: None, rack: None };
         done(&mut state, join);
         assert_eq!(state.sessions()[&session].moves_left, share, "{partitions} partitions, weight {weight}");
     }

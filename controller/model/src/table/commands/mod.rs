@@ -37,6 +37,9 @@ mod offsets_test;
 #[cfg(test)]
 mod operator_commands_test;
 mod pins;
+mod racks;
+#[cfg(test)]
+mod racks_test;
 mod restore;
 #[cfg(test)]
 mod restore_test;

@@ -16,7 +16,7 @@ impl State {
         let why = self.why(step);
         match step.step {
             Step::Release { from } => {
-                if step.cause == Cause::Balance {
+                if step.cause.needs_budget() {
                     self.charge(from);
                 }
                 self.take_back(stamp, id, &why);

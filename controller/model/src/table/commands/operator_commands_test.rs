@@ -118,7 +118,7 @@ fn new_and_undrained_sessions_are_owed_an_even_share() {
     let mut state = fleet();
     let worker = WorkerId::new("w2").unwrap();
     let moves_left = |state: &State, number| state.sessions()[&session(number)].moves_left;
-    let settle = |number| Command::Settle { sessions: vec![session(number), session(9)], run: None };
+    let settle = |number| Command::Settle { sessions: vec![session(number), session(9)], run: None, seen: None };
     assert_eq!((moves_left(&state, 0), moves_left(&state, 1)), (0, 0), "there were no partitions when they registered");
     done(&mut state, register(2, 2, None));
     assert_eq!(moves_left(&state, 2), 1, "two partitions for three sessions, rounded up");

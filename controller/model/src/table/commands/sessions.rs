@@ -38,13 +38,16 @@ impl State {
         let takes_place =
             |replaced: &SessionId| !self.is_draining(*replaced) && self.sessions[replaced].pool == session.pool;
         let replaced = replaces.filter(takes_place);
-        let moves_left = replaced.map(|replaced| self.sessions[&replaced].moves_left);
+        // In another rack, other partitions belong to it.
+        let in_same_rack = replaced.filter(|replaced| self.sessions[replaced].rack == session.rack);
+        let moves_left = in_same_rack.map(|replaced| self.sessions[&replaced].moves_left);
         let place = replaced.map(|replaced| self.place_of(replaced, id)).unwrap_or_default();
         if let Some(replaced) = replaces {
             self.end_session(stamp, replaced, "its worker restarted");
         }
-        let Session { address, pool, .. } = &session;
-        let text = format!("session {id} of worker {worker} at {address} registered in pool {pool}");
+        let Session { address, pool, rack, .. } = &session;
+        let in_rack = rack.as_ref().map(|rack| format!(" and rack {rack}")).unwrap_or_default();
+        let text = format!("session {id} of worker {worker} at {address} registered in pool {pool}{in_rack}");
         self.events.record(stamp, NewEvent::new(EventKind::Session, text));
         self.workers.register(id, &session);
         self.sessions.add(id, session);
@@ -54,7 +57,7 @@ impl State {
                 self.partitions.set_destination(&partition, Some(destination));
             }
         }
-        let moves_left = moves_left.unwrap_or_else(|| self.even_share(id));
+        let moves_left = moves_left.unwrap_or_else(|| self.share(id));
         self.sessions.set_owed(id, moves_left);
         Ok(Effect::Done)
     }

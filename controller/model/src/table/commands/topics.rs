@@ -126,7 +126,7 @@ impl State {
 
     /// Applies the result of inspecting one topic.
     pub(super) fn report_topic(&mut self, stamp: &Stamp, report: TopicReport) -> Result<(), Rejection> {
-        let TopicReport { route, incarnation, seen, topic: name, target, finding } = report;
+        let TopicReport { route, incarnation, seen, topic: name, target, finding, leader_racks } = report;
         let known = self.routes.get(&route).filter(|known| known.incarnation == incarnation);
         let known = known.ok_or_else(|| Rejection::UnknownRoute(route.clone()))?;
         let key = (route.clone(), name.clone());
@@ -139,6 +139,9 @@ impl State {
             self.check_facts(&route, &name, topic.and_then(|topic| topic.facts), facts, new_partitions)?;
         }
         self.ensure_topic(&route, &name, target);
+        if let Some(racks) = leader_racks {
+            self.record_leader_racks(stamp, &route, &name, racks);
+        }
         if self.supports(Feature::TopicHistory) {
             self.topics.record_inspection(&route, &name, &finding, seen);
         }

@@ -15,7 +15,7 @@ impl State {
         }
         let session = worker.session;
         self.workers.set_drained(id, drained);
-        self.sessions.set_owed(session, self.even_share(session));
+        self.sessions.set_owed(session, self.share(session));
         let text =
             if drained { format!("worker {id} drained") } else { format!("worker {id} accepts partitions again") };
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text));

@@ -115,7 +115,7 @@ fn a_worker_that_changes_its_pool_gets_a_share_of_the_new_one() {
     let gives = Given { partition: id(0), planned_on: state.partitions[&id(0)].epoch };
     let exchange = Exchange { from: session(1), to: session(11), gives, gets: None, rates: (2, 1) };
     let mut settled = state.clone();
-    done(&mut settled, Command::Settle { sessions: vec![session(11)], run: None });
+    done(&mut settled, Command::Settle { sessions: vec![session(11)], run: None, seen: None });
     done(&mut settled, Command::Exchange(vec![exchange]));
 
     let to_w1 = || Command::MovePartition { partition: id(0), to: worker(1) };
@@ -131,7 +131,7 @@ fn a_share_owed_in_one_pool_moves_nothing_in_another() {
         let assign = step(&state, partition, Step::Assign { to: session(0) });
         done(&mut state, assign);
     }
-    done(&mut state, Command::Settle { sessions: vec![session(0), session(1)], run: None });
+    done(&mut state, Command::Settle { sessions: vec![session(0), session(1)], run: None, seen: None });
     assert_eq!((state.budget(&PoolName::default()), state.budget(&near())), (0, 0), "three partitions came after w2");
     done(&mut state, register_near(3, 3, None));
     assert_eq!((state.budget(&PoolName::default()), state.budget(&near())), (0, 2));

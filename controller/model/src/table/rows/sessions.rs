@@ -1,6 +1,7 @@
 //! Sessions: registrations of worker processes.
 
 use common::ids::{PoolName, Revision, SessionId, WorkerId};
+use common::rack::Rack;
 use common::weight::Weight;
 
 use super::Rows;
@@ -19,12 +20,16 @@ pub struct Session {
     /// How many partitions it gets in proportion to other sessions.
     pub weight: Weight,
     pub pool: PoolName,
+    pub rack: Option<Rack>,
     /// Whether its process shuts down: it releases all partitions and gets no more. See `State::is_draining`.
     pub draining: bool,
     /// The revision that registered it.
     pub registered: Revision,
-    /// How many partitions may still move to fill its even share, since it registered or was undrained.
+    /// How many partitions may still move to fill its share, since it registered or was undrained, or its rack got
+    /// more partitions.
     pub moves_left: u32,
+    /// The last revision in which a change of racks has raised `moves_left`.
+    pub owed_since: Option<Revision>,
 }
 
 impl Rows<SessionId, Session> {
@@ -44,6 +49,17 @@ impl Rows<SessionId, Session> {
         if let Some(session) = self.0.get_mut(&id) {
             session.moves_left = moves_left;
         }
+    }
+
+    /// Raises how many partitions a session is owed.
+    pub fn add_owed(&mut self, id: SessionId, moves: u32, revision: Revision) {
+        let session = self.row(&id);
+        session.moves_left = session.moves_left.saturating_add(moves);
+        session.owed_since = Some(revision);
+    }
+
+    pub fn set_rack(&mut self, id: SessionId, rack: Rack) {
+        self.row(&id).rack = Some(rack);
     }
 
     /// Charges one move to a session of the pool that is owed a share. Returns whether there is one.

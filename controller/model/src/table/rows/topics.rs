@@ -14,10 +14,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::{Partition, Revision, RouteName, TopicId, TopicName};
 use common::offsets::StartPosition;
+use common::rack::Rack;
 use common::reason::{Reason, Side};
 
 use super::{Rows, UntaggedCopies};
 use crate::table::types::command::{Finding, TopicFacts};
+use crate::table::types::leader_racks::LeaderRacks;
 use crate::table::types::schema_ids::{CopiedIds, Validity};
 use crate::table::types::tombstones::TombstoneCheck;
 use crate::table::types::two_way::FirstRolling;
@@ -72,6 +74,8 @@ pub struct Topic {
     pub first_copies_since_switch: BTreeMap<Partition, i64>,
     /// The target offsets at which the opposite route of a rolling switch has stopped reading. They outlast that route.
     pub copied_back_until: BTreeMap<Partition, i64>,
+    /// The last known racks of the target topic. They are updated only while a worker of the route's pool has a rack.
+    pub leader_racks: Option<LeaderRacks>,
 }
 
 /// An operator accepts, once, that topics were deleted or created again.
@@ -94,6 +98,11 @@ pub struct Replaced {
 }
 
 impl Topic {
+    /// The rack of the preferred leader of a target partition.
+    pub fn leader_rack(&self, partition: Partition) -> Option<&Rack> {
+        self.leader_racks.as_ref()?.of(partition)
+    }
+
     /// Whether it was copied, and the source no longer has a topic with its name.
     pub fn is_source_missing(&self) -> bool {
         self.facts.is_some() && self.waiting == Some(Reason::TopicMissing { side: Side::Source })
@@ -146,6 +155,7 @@ impl Topic {
             first_rolling: None,
             first_copies_since_switch: BTreeMap::new(),
             copied_back_until: BTreeMap::new(),
+            leader_racks: None,
         }
     }
 }
@@ -255,6 +265,10 @@ impl Rows<(RouteName, TopicName), Topic> {
                 .get_or_insert_with(|| Box::new(UntaggedCopies { origin, producers: BTreeMap::new() }))
                 .add(partition, producer);
         }
+    }
+
+    pub fn set_leader_racks(&mut self, route: &RouteName, name: &TopicName, racks: LeaderRacks) {
+        self.topic(route, name).leader_racks = (!racks.is_empty()).then_some(racks);
     }
 
     pub fn set_tombstones(&mut self, route: &RouteName, name: &TopicName, checks: Vec<TombstoneCheck>) {

@@ -8,6 +8,7 @@
 //! ```
 
 use common::ids::{PoolName, Revision, SessionId, WorkerId};
+use common::rack::Rack;
 
 use super::{Rows, Session};
 
@@ -24,6 +25,8 @@ pub struct Worker {
     pub drained: bool,
     /// The last known pool.
     pub pool: PoolName,
+    /// The last known rack. For display only.
+    pub rack: Option<Rack>,
     /// The last known address. For display only.
     pub address: String,
     /// For display only.
@@ -51,6 +54,7 @@ impl Rows<WorkerId, Worker> {
             presence: Presence::Registered,
             drained: known.is_some_and(|worker| worker.drained),
             pool: session.pool.clone(),
+            rack: session.rack.clone(),
             address: session.address.clone(),
             software: session.software.clone(),
             since: session.registered,
@@ -63,6 +67,10 @@ impl Rows<WorkerId, Worker> {
         let worker = self.row(id);
         worker.presence = presence;
         worker.since = revision;
+    }
+
+    pub fn set_rack(&mut self, id: &WorkerId, rack: Rack) {
+        self.row(id).rack = Some(rack);
     }
 
     pub fn set_drained(&mut self, id: &WorkerId, drained: bool) {

@@ -145,7 +145,7 @@ frozen! {
         accepting: Option<Accepting>,
     } new {
         switched, tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
-        untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until
+        untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until, leader_racks
     };
 
     struct Accepting { requested: Revision, partitions: Option<BTreeSet<Partition>> };
@@ -183,7 +183,7 @@ frozen! {
         registered: Revision,
         #[serde(rename = "owed")]
         moves_left: u32,
-    };
+    } new { rack, owed_since };
 
     struct Worker {
         session: SessionId,
@@ -193,7 +193,7 @@ frozen! {
         address: String,
         software: String,
         since: Revision,
-    };
+    } new { rack };
 
     enum Presence { Registered, Left, Lost };
 
@@ -248,7 +248,7 @@ frozen! {
             weight: Weight,
             pool: PoolName,
             replaces: Option<SessionId>,
-        },
+        } new { rack },
         DrainSession { session: SessionId },
         DrainWorker { worker: WorkerId },
         UndrainWorker { worker: WorkerId },
@@ -256,7 +256,7 @@ frozen! {
         Freeze,
         Unfreeze,
         RemoveWorker { worker: WorkerId },
-        Settle { sessions: Vec<SessionId>, run: Option<Revision> },
+        Settle { sessions: Vec<SessionId>, run: Option<Revision> } new { seen },
         ExpireSession { session: SessionId, reason: String, moves: Vec<Move> },
         HoldMoves { pool: PoolName, lost: usize, registered: usize, lasts: Duration },
         EndHold { pool: Option<PoolName>, reason: String },
@@ -289,7 +289,7 @@ frozen! {
         topic: TopicName,
         target: TopicName,
         finding: Finding,
-    };
+    } new { leader_racks };
 
     enum Finding {
         Ready {

@@ -134,7 +134,7 @@ macro_rules! frozen {
     };
     (
         enum $name:ident {
-            $($variant:ident $(($inner:ident: $inner_type:ty))? $({ $($(#[$name_in_format:meta])? $field:ident: $type:ty),+ $(,)? })?),+ $(,)?
+            $($variant:ident $(($inner:ident: $inner_type:ty))? $({ $($(#[$name_in_format:meta])? $field:ident: $type:ty),+ $(,)? } $(new { $($new:ident),+ })?)?),+ $(,)?
         };
         $($rest:tt)*
     ) => {
@@ -147,7 +147,7 @@ macro_rules! frozen {
             fn thaw(self) -> live::$name {
                 match self {
                     $(Self::$variant $(($inner))? $({ $($field),+ })? => {
-                        live::$name::$variant $(($inner.thaw()))? $({ $($field: $field.thaw()),+ })?
+                        live::$name::$variant $(($inner.thaw()))? $({ $($field: $field.thaw(),)+ $($($new: Default::default(),)+)? })?
                     })+
                 }
             }

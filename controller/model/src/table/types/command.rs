@@ -12,6 +12,7 @@ use common::ids::{
 use common::known_clusters::ClusterIdentity;
 use common::member::Role;
 use common::offsets::{NextOffset, StartPosition};
+use common::rack::Rack;
 use common::reason::Reason;
 use common::weight::Weight;
 
@@ -20,6 +21,7 @@ use super::checkpoint::{NotedCheckpoint, NotedSource};
 use super::event::NewEvent;
 use super::fence::FencedTopic;
 use super::handover::StrandedAction;
+use super::leader_racks::LeaderRacks;
 use super::request_id::RequestId;
 use super::schema_ids::CopiedIds;
 use super::switch::{SwitchChange, SwitchPlan};
@@ -138,6 +140,18 @@ pub enum Command {
         pool: PoolName,
         /// The worker's previous session, which ends in the same log entry.
         replaces: Option<SessionId>,
+        rack: Option<Rack>,
+    },
+    /// Records the rack of a session that has registered before the table could store it.
+    NoteRack {
+        session: SessionId,
+        rack: Rack,
+    },
+    /// Replaces the racks of a target topic whose other facts are unchanged.
+    NoteLeaderRacks {
+        route: RouteName,
+        topic: TopicName,
+        racks: LeaderRacks,
     },
     /// A session accepts no more partitions and releases all it has, because its process shuts down.
     DrainSession {
@@ -168,6 +182,8 @@ pub enum Command {
         sessions: Vec<SessionId>,
         /// The finished rebalance, identified by the revision that started it.
         run: Option<Revision>,
+        /// The revision that was planned. Moves that a session is owed since then remain.
+        seen: Option<Revision>,
     },
     /// Ends a session. Its partitions become unassigned, and the same log entry assigns them to other sessions.
     ExpireSession {
@@ -440,6 +456,8 @@ pub enum Cause {
     Operator,
     /// An operator pinned it to a worker that accepts partitions.
     Pinned,
+    /// A worker in the rack of its preferred leader at the target has room for it.
+    Rack,
 }
 
 /// Two partitions change places to balance the throughput of two sessions. Both are released, or none is.
@@ -486,6 +504,8 @@ pub struct TopicReport {
     /// The target topic, if the topic is new to the table.
     pub target: TopicName,
     pub finding: Finding,
+    /// Set if the racks of the target topic have changed. So the first grants can follow them.
+    pub leader_racks: Option<LeaderRacks>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -564,7 +584,12 @@ impl TopicFacts {
 impl Cause {
     /// Whether the move is optional. Optional moves are limited in number, and `Freeze` stops them.
     pub fn is_choice(&self) -> bool {
-        matches!(self, Self::Balance | Self::Load | Self::Pinned)
+        matches!(self, Self::Balance | Self::Load | Self::Pinned | Self::Rack)
+    }
+
+    /// Whether a release is charged to the budget for balancing moves.
+    pub fn needs_budget(&self) -> bool {
+        matches!(self, Self::Balance | Self::Rack)
     }
 
     /// A stable name for metrics and scripts.
@@ -581,6 +606,7 @@ impl Cause {
             Self::Removed => "removed",
             Self::Operator => "operator",
             Self::Pinned => "pinned",
+            Self::Rack => "rack",
         }
     }
 }
@@ -599,6 +625,7 @@ impl fmt::Display for Cause {
             Self::Removed => "it is being removed",
             Self::Operator => "requested by an operator",
             Self::Pinned => "it is pinned",
+            Self::Rack => "its preferred leader at the target is in another rack",
         })
     }
 }

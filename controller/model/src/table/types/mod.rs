@@ -8,6 +8,7 @@ pub mod feature;
 pub mod fence;
 pub mod format;
 pub mod handover;
+pub mod leader_racks;
 pub mod outcome;
 pub mod request_id;
 pub mod schema_ids;

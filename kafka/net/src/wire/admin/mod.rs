@@ -25,6 +25,7 @@ mod producer_expiry;
 mod producers;
 mod progress;
 mod quotas;
+mod racks;
 mod responses;
 mod share_groups;
 mod silent_brokers;

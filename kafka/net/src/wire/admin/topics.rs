@@ -26,6 +26,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 
 use super::pool::{Broker, Pool};
+use super::racks::BrokerRacks;
 use super::responses::{
     CHANGE_TIMEOUT, READ_TIMEOUT, check_code, check_code_and_message, deadline_after, in_order, omitted_error,
     str_bytes,
@@ -83,11 +84,12 @@ pub(super) fn cluster(pool: &Pool) -> Result<MetadataResponse, Error> {
 /// All visible topics. Also refreshes the leaders that are cached.
 pub(super) fn list(pool: &Pool) -> Result<TopicList, Error> {
     let metadata = pool.metadata(|_| messages::metadata([]).with_topics(None), deadline_after(READ_TIMEOUT))?;
+    let racks = BrokerRacks::of(&metadata);
     let mut list = TopicList::default();
     for found in metadata.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let Some(name) = found.name.as_ref().and_then(|name| TopicName::new(name.as_str()).ok()) else { continue };
         list.partition_counts.insert(name.clone(), found.partitions.len() as u32);
-        let Ok(topic) = parse_topic(found, AuthorizedOperations::Omit) else { continue };
+        let Ok(topic) = parse_topic(found, &racks, AuthorizedOperations::Omit) else { continue };
         if let Some(cached) = pool.leaders.lock().get_mut(name.as_str()) {
             *cached = topic.leaders;
         }
@@ -148,14 +150,19 @@ fn topics_in(
     metadata: &MetadataResponse,
     operations: AuthorizedOperations,
 ) -> Vec<Result<Topic, Error>> {
+    let racks = BrokerRacks::of(metadata);
     let found = metadata
         .topics
         .iter()
-        .filter_map(|found| Some((found.name.as_ref()?.as_str(), parse_topic(found, operations))));
+        .filter_map(|found| Some((found.name.as_ref()?.as_str(), parse_topic(found, &racks, operations))));
     in_order(topics.iter().map(|topic| topic.as_str()), found)
 }
 
-fn parse_topic(found: &MetadataResponseTopic, requested: AuthorizedOperations) -> Result<Topic, Error> {
+fn parse_topic(
+    found: &MetadataResponseTopic,
+    racks: &BrokerRacks,
+    requested: AuthorizedOperations,
+) -> Result<Topic, Error> {
     check_code(found.error_code)?;
     let mut leaders = vec![-1; found.partitions.len()];
     let mut counts = vec![ReplicaCounts::default(); leaders.len()];
@@ -178,6 +185,7 @@ fn parse_topic(found: &MetadataResponseTopic, requested: AuthorizedOperations) -
         may_read: is_authorized(ACL_READ),
         may_write: is_authorized(ACL_WRITE),
         reports_authorized_operations: operations.is_some(),
+        leader_racks: racks.of_preferred_leaders(found),
     };
     Ok(Topic { description, leaders: leaders.into(), replicas: counts })
 }

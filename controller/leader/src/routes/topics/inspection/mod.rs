@@ -36,6 +36,7 @@ use super::markers::watch::{MarkerWatch, held_for};
 use super::notes;
 use super::observe::{Observed, Observer};
 use super::outcome::{Findings, Inspection, is_known};
+use super::racks;
 use super::settings::comparison::Contents;
 use super::settings::gap_report::Reporter;
 use super::settings::intent::Intent;
@@ -406,8 +407,17 @@ impl Inspector {
         inspection.stop.extend(observed.selected.misnamed.into_keys());
         inspection.is_complete = true;
         for (topic, target) in observed.selected.topics {
+            let known = view.topics.get(&topic);
+            let leader_racks = match observed.target.get(&target) {
+                Some(Ok(Some(found))) if view.needs_racks => {
+                    racks::changed(known.and_then(|known| known.leader_racks.as_ref()), &found.leader_racks)
+                }
+                _ => None,
+            };
             match findings.remove(&topic) {
-                Some(finding) if is_known(view.topics.get(&topic), &finding) => {}
+                Some(finding) if is_known(known, &finding) => {
+                    inspection.leader_racks.extend(leader_racks.map(|racks| (topic, racks)));
+                }
                 Some(finding) => inspection.reports.push(TopicReport {
                     route: view.route.clone(),
                     incarnation: view.incarnation,
@@ -415,6 +425,7 @@ impl Inspector {
                     topic,
                     target,
                     finding,
+                    leader_racks,
                 }),
                 None => inspection.is_complete = false,
             }

@@ -22,7 +22,7 @@ pub(crate) async fn report(
     incarnation: Revision,
     inspection: Inspection,
 ) -> Result<(), End> {
-    let Inspection { reports, synced, mut events, warnings, stop, forget, is_complete, .. } = inspection;
+    let Inspection { reports, leader_racks, synced, mut events, warnings, stop, forget, is_complete, .. } = inspection;
     for event in &events {
         info!(%route, topic = event.topic.as_ref().map(tracing::field::display), "{}", event.text);
     }
@@ -54,6 +54,8 @@ pub(crate) async fn report(
             }
         }
     }
+    let note = |(topic, racks)| Command::NoteLeaderRacks { route: route.clone(), topic, racks };
+    propose_all(context, &Vec::from_iter(leader_racks.into_iter().map(note))).await?;
     let releases = releases(&context.log.read(), route, &stop);
     for entry in entries(releases, |_| 1) {
         context.propose_or_log(Command::Moves(entry)).await?;

@@ -29,6 +29,7 @@ pub(crate) fn take_unrecorded(view: &RouteView, create: &mut Vec<Missing>) -> Ve
         route: view.route.clone(),
         incarnation: view.incarnation,
         seen: view.revision,
+        leader_racks: None,
         topic: one.topic,
         target: one.name,
         finding: Finding::Waiting(Reason::TopicMissing { side: Side::Target }),

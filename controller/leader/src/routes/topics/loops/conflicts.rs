@@ -41,6 +41,7 @@ pub(crate) fn hold_back(state: &State, route: &RouteName, inspection: &mut Inspe
                     route: route.clone(),
                     incarnation: row.incarnation,
                     seen: state.revision(),
+                    leader_racks: None,
                     topic: name.clone(),
                     target: topic.target.clone(),
                     finding: waits(&topology, &flow)?,

@@ -46,6 +46,7 @@ fn found(state: &State, route: &str, source: &str, target: &str, ids: (u128, u12
         route: name(route),
         incarnation: state.routes()[&name(route)].incarnation,
         seen: state.revision(),
+        leader_racks: None,
         topic: topic(source),
         target: topic(target),
         finding: Finding::Ready { facts, new_partitions: [(Partition(0), new)].into(), extra_partitions: None },

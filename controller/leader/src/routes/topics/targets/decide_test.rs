@@ -17,6 +17,7 @@ fn topic(id: TopicId, partitions: u32) -> TopicDescription {
         may_read: true,
         may_write: true,
         reports_authorized_operations: false,
+        leader_racks: Default::default(),
     }
 }
 

@@ -20,7 +20,7 @@ use crate::table::types::switch::{Cutover, SwitchChange};
 
 messages! {
     Envelope as Envelope { request, actor, time_ms, command, address };
-    TopicReport as TopicReport { route, incarnation, seen, topic, target, finding };
+    TopicReport as TopicReport { route, incarnation, seen, topic, target, finding, leader_racks };
     PartitionFacts as NewPartition { stored_epoch, start };
     Move as Move { partition, planned_on, step, cause };
     Given as Given { partition, planned_on };
@@ -63,13 +63,15 @@ choices! {
         SurveyRoute as SurveyRoute { route, incarnation },
         UpdateSynced as UpdateSynced { route, incarnation, changes },
         UpdateFence as UpdateFence { cluster, topics },
-        RegisterSession as RegisterSession { session, worker, address, software, weight, pool, replaces },
+        RegisterSession as RegisterSession { session, worker, address, software, weight, pool, replaces, rack },
+        NoteLeaderRacks as NoteLeaderRacks { route, topic, racks },
+        NoteRack as NoteRack { session, rack },
         DrainSession as DrainSession { session },
         DrainWorker as DrainWorker { worker },
         UndrainWorker as UndrainWorker { worker },
         Rebalance as RunRebalance { moves_max },
         RemoveWorker as RemoveWorker { worker },
-        Settle as Settle { sessions, run },
+        Settle as Settle { sessions, run, seen },
         ExpireSession as ExpireSession { session, reason, moves },
         HoldMoves as HoldMoves { pool, lost, registered, lasts },
         EndHold as EndHold { pool, reason },

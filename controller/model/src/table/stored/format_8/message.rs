@@ -10,6 +10,7 @@ use common::ids::{
 };
 use common::offsets::{NextOffset, OptionalOffset};
 use common::origin_tag::OriginTag;
+use common::rack::Rack;
 use common::reason::Reason;
 use common::weight::Weight;
 use proto::store as m;
@@ -93,7 +94,7 @@ macro_rules! names {
     )+};
 }
 
-names!(ClusterName, FleetId, MemberName, PoolName, RouteName, TopicName, WorkerId);
+names!(ClusterName, FleetId, MemberName, PoolName, Rack, RouteName, TopicName, WorkerId);
 
 impl Stored<u64> for usize {
     fn store(&self) -> u64 {

@@ -19,6 +19,7 @@ use crate::table::rows::{
 };
 use crate::table::types::event::Event;
 use crate::table::types::format::Unreadable;
+use crate::table::types::leader_racks::LeaderRacks;
 use crate::table::types::two_way::{FirstRolling, TwoWayStart};
 
 messages! {
@@ -35,8 +36,9 @@ messages! {
         target, by_name, start, paused, paused_partitions, facts, waiting, extra_partitions as beyond, leaving,
         accepting, switched,
         tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
-        untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until,
+        untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until, leader_racks,
     };
+    LeaderRacks as LeaderRacks { racks, positions };
     FirstRolling as FirstRolling { source_topic_id, target_topic_id, starts };
     TwoWayStart as TwoWayStart { source_offset, target_offset, producer };
     UntaggedCopies as UntaggedCopies { origin, producers };
@@ -48,8 +50,10 @@ messages! {
     Destination as Destination { session, cause, why };
     Retired as RetiredRoute { incarnation, source, group };
     LeftImport as LeftImport { route, settings, sources, changed };
-    Session as Session { worker, address, software, weight, pool, draining, registered, moves_left as owed };
-    Worker as Worker { session, presence, drained, pool, address, software, since };
+    Session as Session {
+        worker, address, software, weight, pool, draining, registered, moves_left as owed, rack, owed_since,
+    };
+    Worker as Worker { session, presence, drained, pool, address, software, since, rack };
     ReassignmentDelay as Hold { since, lost, registered, lasts };
     Run as Rebalance { since, moves_max, moves };
     RequestResult as Answer { fingerprint, revision, existed };
