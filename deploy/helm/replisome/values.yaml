@@ -55,7 +55,13 @@ controller:
 
 # The workers of the pool "default".
 worker:
+  # With `zones`: in each zone.
   replicas: 3
+  # From Kubernetes 1.35 on, a worker's rack is the zone of its node. List the zones on older clusters, or if the brokers have
+  # other names for them in broker.rack. Each zone then gets its own StatefulSet.
+  #   - {zone: us-east-1a, rack: use1-az4}
+  #   - {zone: us-east-1b}
+  zones: []
   # For all routes with the same clusters and engine.
   lanes: 2
   memoryMiB: 96

@@ -8,7 +8,7 @@
 {{- $name -}}
 {{- end }}
 
-{{/* Takes root, component, and for workers pool. */}}
+{{/* Takes root, component, and for workers pool and zone. */}}
 {{- define "replisome.selector" -}}
 app.kubernetes.io/name: replisome
 app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
@@ -17,6 +17,9 @@ app.kubernetes.io/component: {{ . }}
 {{- end }}
 {{- with .pool }}
 replisome-pool: {{ . | quote }}
+{{- end }}
+{{- with .zone }}
+replisome-zone: {{ . | quote }}
 {{- end }}
 {{- end }}
 

@@ -28,7 +28,23 @@ spec:
 {{- end }}
 {{- $memory := $limit | default $request }}
 {{- $_ := merge $values.resources (dict "requests" (dict "memory" $memory) "limits" (dict "memory" $memory)) }}
-{{- $it := dict "root" $ "name" $name "component" "worker" "role" "worker" "pool" $pool "values" $values }}
+{{- $whole := dict "root" $ "name" $name "component" "worker" "role" "worker" "pool" $pool "values" $values }}
+{{- $hasOwnRack := false }}
+{{- range $values.env }}
+  {{- $hasOwnRack = or $hasOwnRack (eq .name "REPLISOME_RACK") }}
+{{- end }}
+{{- range $values.zones | default (list dict) }}
+{{- $it := $whole }}
+{{- $name := $name }}
+{{- $rack := .rack | default .zone }}
+{{- with .zone }}
+  {{- $name = printf "%s-%s" $name . }}
+  {{- if gt (len $name) 52 }}
+  {{- fail (printf "zones: the name %s has more than 52 characters: shorten the pool's name, or set fullnameOverride" $name) }}
+  {{- end }}
+  {{- $nodes := merge (dict "topology.kubernetes.io/zone" .) ($values.nodeSelector | default dict) }}
+  {{- $it = set (set (omit $whole "values") "zone" .) "values" (set (deepCopy $values) "nodeSelector" $nodes) }}
+{{- end }}
 ---
 # Not a Deployment: a worker that returns with the same name leaves no lost worker behind.
 apiVersion: apps/v1
@@ -59,11 +75,20 @@ spec:
             - {name: REPLISOME_ID, value: $(POD_NAME)}
             - {name: REPLISOME_CONTROLLERS, value: {{ include "replisome.controllers" $ | quote }}}
             - {name: REPLISOME_POOL, value: {{ $pool | quote }}}
+            {{- if $hasOwnRack }}
+            {{- else if $rack }}
+            - {name: REPLISOME_RACK, value: {{ $rack | quote }}}
+            {{- else }}
+            # Kubernetes 1.35 and later copy this label from the node. Without it, the variable is empty: no rack.
+            - name: REPLISOME_RACK
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- end }}
             - {name: REPLISOME_LANES, value: "{{ int $values.lanes }}"}
             - {name: REPLISOME_MEMORY, value: {{ int $values.memoryMiB }}MiB}
             - {name: REPLISOME_TOTAL_MEMORY, value: {{ int $values.totalMemoryMiB }}MiB}
           volumeMounts:
             {{- include "replisome.memberMounts" $it | nindent 12 }}
+{{- end }}
 ---
-{{ include "replisome.disruptionBudget" $it }}
+{{ include "replisome.disruptionBudget" $whole }}
 {{- end }}

@@ -136,6 +136,11 @@ fn sandbox(pod: &Value, scratch: &Scratch, node: &Path) -> Vec<String> {
     let mut variables: Vec<(&str, String)> = Vec::new();
     for variable in items(&container["env"]) {
         let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+            // A missing label gives an empty value.
+            Some(field) if field.starts_with("metadata.labels['") => {
+                let label = field.split('\'').nth(1).expect("a label");
+                pod["metadata"]["labels"][label].as_str().unwrap_or_default().to_owned()
+            }
             Some(field) => text(field.split('.').fold(pod, |object, key| &object[key])).to_owned(),
             None => expand(text(&variable["value"]), &variables),
         };
