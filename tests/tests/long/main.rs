@@ -40,3 +40,4 @@ mod takeover;
 mod three_brokers;
 mod tiered_partitions;
 mod tiered_storage;
+mod zones;
