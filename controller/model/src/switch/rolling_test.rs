@@ -128,7 +128,8 @@ fn a_topic_that_cannot_roll_stays_one_way_unless_it_was_named() {
     let plain =
         ClusterTopic { cluster: "west".parse().unwrap(), description: description.clone(), is_compacted: false };
     let compacted = ClusterTopic { is_compacted: true, ..plain.clone() };
-    let denied = ClusterTopic { description: TopicDescription { may_write: false, ..description }, ..plain.clone() };
+    let denied =
+        ClusterTopic { description: TopicDescription { may_write: false, ..description.clone() }, ..plain.clone() };
     let wider = ClusterTopic { description: TopicDescription { partitions: 2, ..description }, ..plain.clone() };
     for (name, side, is_named, expected) in [
         ("a", &plain, true, None),
