@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, thread};
 
 use replisome_tests::admin::{Admin, Replicas};
@@ -68,14 +68,14 @@ fn copies_stay_in_their_zones_and_only_a_lost_zones_partitions_move() {
 
     // The new leader of the controllers never sees the stopped broker.
     scene.target[2].stop();
-    scene.fleet.settle("zones");
+    scene.wait_for_inspection();
     scene.fleet.kill_controllers();
     scene.fleet.start_controllers();
-    scene.fleet.settle("zones");
+    scene.wait_for_inspection();
     assert_eq!(scene.fleet.json(&["rebalance", "plan"]), serde_json::json!([]));
     scene.target[2].start_again();
     wait_for_preferred_leaders(&scene.target);
-    scene.fleet.settle("zones");
+    scene.wait_for_inspection();
     returned.assert_unmoved(&scene.fleet.table());
     scene.measure("after a restart of a target broker and an election").assert_local();
 
@@ -89,7 +89,7 @@ fn copies_stay_in_their_zones_and_only_a_lost_zones_partitions_move() {
 
     scene.source[2].restart();
     wait_for_preferred_leaders(&scene.source);
-    scene.fleet.settle("zones");
+    scene.wait_for_inspection();
     followed.assert_unmoved(&scene.fleet.table());
 
     // The switch must wait for the last records, which followers show later than leaders.
@@ -149,6 +149,19 @@ impl Scene {
             let is_even = table.counts().values().all(|count| *count == ROWS / WORKERS.len());
             table.is_copying(ROWS) && is_even && self.is_local(table)
         })
+    }
+
+    /// Waits until copying goes on, and the leader has looked at the target again. Under load, the lag is rarely 0.
+    #[track_caller]
+    fn wait_for_inspection(&self) {
+        let since = Instant::now();
+        self.fleet.wait_until_caught_up(self.source[0].bootstrap(), &TOPICS);
+        let leader = self.fleet.controllers[0].probe();
+        wait::until_true("the topics are inspected again", TIMEOUT, || {
+            let age_max = since.elapsed().as_secs_f64();
+            let age = leader.sum("replisome_controller_task_age_seconds", r#"task="topics",route="zones""#);
+            age.is_some_and(|age| age < age_max)
+        });
     }
 
     /// Copies more records, and prints their traffic.
