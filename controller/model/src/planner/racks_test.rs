@@ -64,7 +64,10 @@ fn without(input: &PlanInput, lost: &[SessionId]) -> PlanInput {
 }
 
 fn local_count(input: &PlanInput) -> usize {
-    let is_local = |candidate: &&Candidate| matches!(candidate.place, Place::On(id) if candidate.rack.is_some() && input.racks.get(&id).copied() == candidate.rack);
+    let is_local = |candidate: &&Candidate| {
+        let Place::On(owner) = candidate.place else { return false };
+        candidate.rack.is_some() && input.racks.get(&owner).copied() == candidate.rack
+    };
     input.partitions.iter().filter(is_local).count()
 }
 

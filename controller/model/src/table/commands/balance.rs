@@ -12,7 +12,8 @@
 //!
 //! The budget has two sources: the share that a session is owed when it registers, accepts partitions again, or its rack
 //! gets more partitions (`Session::moves_left`), and the rebalance that an operator runs. Each release for balance or for a
-//! rack is charged to one of them, and refused if both are used up. The table stores the remaining budget, so it survives a change of the leader.
+//! rack is charged to one of them, and refused if both are used up. The table stores the remaining budget, so it
+//! survives a change of the leader.
 //!
 //! Load balancing exchanges partitions, so partition counts stay even and it needs no budget. The table refuses its
 //! moves while this budget is not used up.

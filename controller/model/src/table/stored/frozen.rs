@@ -134,7 +134,10 @@ macro_rules! frozen {
     };
     (
         enum $name:ident {
-            $($variant:ident $(($inner:ident: $inner_type:ty))? $({ $($(#[$name_in_format:meta])? $field:ident: $type:ty),+ $(,)? } $(new { $($new:ident),+ })?)?),+ $(,)?
+            $(
+                $variant:ident $(($inner:ident: $inner_type:ty))?
+                $({ $($(#[$name_in_format:meta])? $field:ident: $type:ty),+ $(,)? } $(new { $($new:ident),+ })?)?
+            ),+ $(,)?
         };
         $($rest:tt)*
     ) => {
