@@ -38,7 +38,7 @@ pub(super) struct Loads<'a> {
     loads: Vec<Load<'a>>,
     /// For each topic, the session of each of its partitions.
     of_topic: Vec<Vec<SessionIndex>>,
-    /// The number of strays of each rack, without pinned ones.
+    /// The number of strays of each rack, without those that are pinned or must stay.
     stray_counts: BTreeMap<RackNumber, usize>,
     /// The strays that their sessions could release.
     strays: Vec<(SessionIndex, &'a Candidate)>,
@@ -130,7 +130,9 @@ impl<'a> Loads<'a> {
             load.pinned += 1;
         } else if load.is_local(candidate) {
             load.local += 1;
-        } else if let Some(rack) = candidate.rack {
+        } else if let Some(rack) = candidate.rack
+            && candidate.desired == DesiredState::Run
+        {
             *self.stray_counts.entry(rack).or_default() += 1;
         }
         self.of_topic[topic].push(index);
