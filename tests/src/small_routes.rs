@@ -7,7 +7,7 @@ use crate::engine::Engine;
 use crate::fleet::Fleet;
 use crate::kafka_cluster::KafkaCluster;
 use crate::produce::{NewRecord, Producer};
-use crate::wait;
+use crate::{groups, wait};
 
 /// One in so many idle routes also keeps a consumer group at the target.
 const GROUP_EVERY: usize = 4;
@@ -21,13 +21,13 @@ pub fn add_idle_routes(fleet: &Fleet, source: &KafkaCluster, engine: Engine, cou
     let admin = Admin::new(source.bootstrap());
     // The engine `records` does not translate offsets.
     let has_group = |number: usize| engine == Engine::Batches && number.is_multiple_of(GROUP_EVERY);
-    for (number, topic) in topics.iter().enumerate() {
+    groups::each(&Vec::from_iter(topics.iter().enumerate()), |&(number, topic)| {
         if has_group(number) {
             admin.commit(topic, topic, 0, 1, "");
         }
         let groups = ["--groups", topic];
         add_route(fleet, topic, "east", engine, if has_group(number) { &groups } else { &[] });
-    }
+    });
     wait_until_stored(fleet, &topics, 1);
     let groups = (0..count).filter(|number| has_group(*number)).count();
     wait::until_true("all groups are at the target", DEADLINE, || {

@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 use crate::cases::CASES;
 use crate::report::{Figure, Report};
 use crate::steady::STREAMS;
-use crate::{controllers, failover, identical_offsets, lifecycle, many_routes, many_topics, moves, subjects};
+use crate::{
+    controllers, failover, identical_offsets, lifecycle, many_groups, many_routes, many_topics, moves, subjects,
+};
 
 /// A complete run.
 pub fn report() -> Report {
@@ -53,7 +55,7 @@ pub fn results(case: &str) -> Report {
             report.moves = vec![parse(run)];
         }
         lifecycle::NAME => report.lifecycle = vec![step("switch", Value::Null)],
-        many_routes::NAME => report.many_routes = figures,
+        many_routes::NAME | many_groups::NAME => report.many_routes = figures,
         many_topics::NAME => report.many_topics = figures,
         identical_offsets::NAME => report.identical_offsets = figures,
         subjects::NAME | subjects::DISTANT_NAME => report.subjects = figures,

@@ -26,6 +26,7 @@ mod failover;
 mod identical_offsets;
 mod lifecycle;
 mod manual;
+mod many_groups;
 mod many_routes;
 mod many_topics;
 mod moves;
@@ -163,7 +164,7 @@ fn case_names() -> Vec<&'static str> {
     let mut names = Vec::from_iter(CASES.iter().map(|case| case.name));
     names.extend([failover::NAME, moves::NAME]);
     names.extend(STREAMS.iter().map(|stream| stream.name));
-    names.extend([lifecycle::NAME, many_routes::NAME, many_topics::NAME]);
+    names.extend([lifecycle::NAME, many_routes::NAME, many_groups::NAME, many_topics::NAME]);
     names.extend([identical_offsets::NAME, subjects::NAME, subjects::DISTANT_NAME, controllers::NAME]);
     names
 }

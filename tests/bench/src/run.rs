@@ -14,7 +14,8 @@ use crate::setup::Setup;
 use crate::steady::{STREAMS, Stream, Streams};
 use crate::store::Store;
 use crate::{
-    Args, backlog, controllers, failover, identical_offsets, lifecycle, many_routes, many_topics, moves, subjects,
+    Args, backlog, controllers, failover, identical_offsets, lifecycle, many_groups, many_routes, many_topics, moves,
+    subjects,
 };
 
 pub struct Run<'a> {
@@ -57,6 +58,10 @@ impl Run<'_> {
         if self.is_pending(many_routes::NAME) {
             let figures = many_routes::measure(args.size);
             self.finish(many_routes::NAME, Report { many_routes: figures, ..Report::default() });
+        }
+        if self.is_pending(many_groups::NAME) {
+            let figures = many_groups::measure(args.size);
+            self.finish(many_groups::NAME, Report { many_routes: figures, ..Report::default() });
         }
         if self.is_pending(many_topics::NAME) {
             let figures = many_topics::measure(args.size);
