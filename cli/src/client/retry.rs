@@ -6,6 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use proto::v1::{ChangeReply, Controller, ControllerChangeReply, RequestContext};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 use tonic::{Response, Status};
 
@@ -27,6 +28,9 @@ const ATTEMPT_MIN: Duration = Duration::from_millis(1_500);
 /// After this time, a note says what the command is waiting for.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
+/// Each request has a connection, and a process can often open only 1,024 files. A switch sends one for each route.
+const IN_FLIGHT_MAX: usize = 256;
+
 pub struct Client {
     access: Access,
     controllers: Vec<String>,
@@ -39,6 +43,7 @@ pub struct Client {
     has_changed: Cell<bool>,
     /// The last controller that responded. It gets the next request first, because each lost one costs a timeout.
     leader: RefCell<Option<String>>,
+    in_flight: Semaphore,
 }
 
 /// Why a request has no response.
@@ -67,6 +72,7 @@ impl Client {
             is_wait_told: Cell::new(false),
             has_changed: Cell::new(false),
             leader: RefCell::default(),
+            in_flight: Semaphore::new(IN_FLIGHT_MAX),
         }
     }
 
@@ -192,6 +198,7 @@ impl Client {
     }
 
     async fn ask<R>(&self, call: impl AsyncFn(Admin) -> Result<Response<R>, Status>) -> Result<R, NoAnswer> {
+        let _permit = self.in_flight.acquire().await.expect("it is never closed");
         let started = Instant::now();
         let deadline = started + self.timeout;
         let mut search = Search::new(&self.controllers);

@@ -12,6 +12,7 @@
 //!   coverage/       what the patterns of a route select
 //!   fence/          which ACLs keep applications from writing to a standby
 //!   switch/         the state machine of a switch; `controller/server` executes its steps
+//!   derived.rs      values that many routes read, computed once between two commands
 //!   command_log.rs  how the leader proposes commands; `controller/raft` implements it
 //! ```
 
@@ -19,6 +20,7 @@ pub mod audit;
 pub mod command_log;
 pub mod condition;
 pub mod coverage;
+mod derived;
 pub mod fence;
 pub mod name_matcher;
 pub mod pattern_syntax;

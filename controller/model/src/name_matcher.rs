@@ -2,6 +2,7 @@
 //! of which groups.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::{Arc, Weak};
 
 use common::config::{HOW_TO_AGGREGATE, NameFilter, TOPIC};
@@ -16,6 +17,8 @@ use crate::{pattern_syntax, state_topics};
 pub struct NameMatcher {
     include: Vec<Arc<Pattern>>,
     exclude: Vec<Arc<Pattern>>,
+    /// Each selected name begins with one of these. They are sorted, and none begins with another one.
+    prefixes: Vec<String>,
 }
 
 /// A pattern that can't be used.
@@ -56,7 +59,28 @@ impl NameMatcher {
         let compile = |patterns: &[String]| -> Result<Vec<Arc<Pattern>>, BadPattern> {
             patterns.iter().map(|pattern| Pattern::shared(pattern)).collect()
         };
-        Ok(Self { include: compile(&filter.include)?, exclude: compile(&filter.exclude)? })
+        let mut prefixes = Vec::from_iter(filter.include.iter().map(|pattern| prefix(pattern).to_owned()));
+        prefixes.sort_unstable();
+        prefixes.dedup_by(|later, earlier| later.starts_with(earlier.as_str()));
+        Ok(Self { include: compile(&filter.include)?, exclude: compile(&filter.exclude)?, prefixes })
+    }
+
+    /// The entries that the patterns may select, in order. A route with a few of many topics looks at only those.
+    pub fn candidates<'a, V>(
+        &'a self,
+        topics: &'a BTreeMap<TopicName, V>,
+    ) -> impl Iterator<Item = (&'a TopicName, &'a V)> {
+        self.prefixes.iter().flat_map(|prefix| {
+            let first = TopicName::new(prefix.as_str()).map_or(Bound::Unbounded, Bound::Included);
+            let from_first =
+                topics.range((first, Bound::Unbounded)).skip_while(|(name, _)| name.as_str() < prefix.as_str());
+            from_first.take_while(|(name, _)| name.as_str().starts_with(prefix.as_str()))
+        })
+    }
+
+    /// Each selected name begins with exactly one of these.
+    pub fn prefixes(&self) -> &[String] {
+        &self.prefixes
     }
 
     /// Whether the name is selected.
@@ -129,6 +153,22 @@ pub fn pattern_of<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     Vec::from_iter(names.into_iter().map(|name| regex::escape(name).replace(r"\-", "-"))).join("|")
 }
 
+/// What each name begins with that a pattern matches. It can be shorter than necessary.
+pub(crate) fn prefix(pattern: &str) -> &str {
+    match pattern.find(|character| !is_plain(character)) {
+        None => pattern,
+        Some(_) if pattern.contains('|') => "",
+        Some(end) if pattern[end..].starts_with(['.', '[']) || pattern[end..].starts_with(r"\.") => &pattern[..end],
+        // A repetition can make the last character optional.
+        Some(end) => &pattern[..end.saturating_sub(1)],
+    }
+}
+
+/// Whether a character stands for itself in a pattern.
+fn is_plain(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '-' | '_')
+}
+
 /// Whether one of the patterns matches.
 fn any(patterns: &[Arc<Pattern>], name: &str) -> Result<bool, Undecided> {
     let mut outcome = Ok(false);
@@ -153,6 +193,9 @@ static COMPILED: Mutex<BTreeMap<String, Weak<Pattern>>> = Mutex::new(BTreeMap::n
 impl Pattern {
     /// Compiles a pattern, unless it is in use already.
     fn shared(text: &str) -> Result<Arc<Self>, BadPattern> {
+        if text.chars().all(is_plain) {
+            return Ok(Arc::new(Self::Literal(text.to_owned())));
+        }
         let compiled = || COMPILED.lock();
         if let Some(pattern) = compiled().get(text).and_then(Weak::upgrade) {
             return Ok(pattern);
@@ -165,9 +208,6 @@ impl Pattern {
     }
 
     fn new(pattern: &str) -> Result<Self, BadPattern> {
-        if pattern.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')) {
-            return Ok(Self::Literal(pattern.to_owned()));
-        }
         // The lines before the last one repeat the pattern.
         let cause = |error: &str| error.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
         let bad = |error: String| BadPattern { pattern: pattern.to_owned(), error: cause(&error) };
@@ -267,6 +307,31 @@ mod tests {
     }
 
     #[test]
+    fn the_candidates_have_each_matching_topic_once_and_none_with_another_prefix() {
+        let names = ["a", "a.b", "ab", "abb", "abc", "ac", "b", "bc", "AB"];
+        let topics = BTreeMap::from_iter(names.map(|name| (TopicName::new(name).unwrap(), ())));
+        for (include, count) in [
+            (&["ab"][..], 3),
+            (&["ab?"], 6),
+            (&["ab{0}c"], 6),
+            (&[r"a\.b", "ab.*", "bc"], 7),
+            (&["ab[bc]"], 3),
+            (&["ab|b"], 9),
+            (&["(?i)ab"], 9),
+            (&["b(?!c).*"], 9),
+            (&[], 0),
+        ] {
+            let filter =
+                NameFilter { include: include.iter().map(|one| (*one).to_owned()).collect(), exclude: Vec::new() };
+            let matcher = NameMatcher::new(&filter).unwrap();
+            let candidates = Vec::from_iter(matcher.candidates(&topics).map(|(name, _)| name));
+            assert_eq!(candidates.len(), count, "{include:?}");
+            let matches = |name: &&TopicName| matcher.matches(name);
+            assert!(candidates.into_iter().filter(matches).eq(topics.keys().filter(matches)), "{include:?}");
+        }
+    }
+
+    #[test]
     fn a_wildcard_does_not_name_the_topic_of_a_tool() {
         let topic = TopicName::new("connect-offsets").unwrap();
         for (pattern, is_named) in
@@ -279,11 +344,11 @@ mod tests {
 
     #[test]
     fn a_pattern_is_compiled_once_and_kept_only_while_it_is_used() {
-        let [first, second] = [(); 2].map(|()| Pattern::shared("compiled-once").unwrap());
+        let [first, second] = [(); 2].map(|()| Pattern::shared("compiled.once").unwrap());
         assert!(Arc::ptr_eq(&first, &second));
         drop((first, second));
-        Pattern::shared("compiled-later").unwrap();
-        assert!(!COMPILED.lock().contains_key("compiled-once"));
+        Pattern::shared("compiled.later").unwrap();
+        assert!(!COMPILED.lock().contains_key("compiled.once"));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! gets the warning with the checks of the leader.
 
 use common::states::CheckResult;
+use futures_util::future::join_all;
 use model::condition::Code;
 use proto::v1::{AdvanceSwitchReply, ListClustersRequest, SwitchCheck};
 
@@ -17,12 +18,10 @@ pub async fn failover(fleet: &Fleet, args: &SwitchArgs, selected: &mut [Selected
     if !args.now || args.yes || !is_interactive() {
         return Ok(());
     }
-    let mut open = Vec::new();
-    for selected in selected {
-        if dry_run::may_have_effect(fleet, selected).await {
-            open.push(selected);
-        }
-    }
+    let effects = join_all(selected.iter().map(|selected| dry_run::may_have_effect(fleet, selected))).await;
+    let open = Vec::from_iter(
+        selected.iter_mut().zip(effects).filter_map(|(selected, has_effect)| has_effect.then_some(selected)),
+    );
     // All have the same source.
     let Some(first) = open.first() else { return Ok(()) };
     let request = ListClustersRequest { name: first.route.source.clone() };

@@ -4,6 +4,7 @@
 pub(crate) mod call_queue;
 pub(crate) mod catch_panic;
 pub(crate) mod changes;
+pub(crate) mod coalesce;
 pub(crate) mod config;
 pub(crate) mod context;
 pub(crate) mod entries;

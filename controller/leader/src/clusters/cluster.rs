@@ -54,9 +54,22 @@ impl Expected {
     }
 }
 
+/// All topics of a cluster, with what each route would otherwise compute from them.
+pub struct TopicListing {
+    pub partition_counts: Arc<BTreeMap<TopicName, u32>>,
+    /// Their sum.
+    pub partitions: u32,
+    streams_topics: Vec<TopicName>,
+}
+
+/// The topics that are named like the internal ones of a Kafka Streams application.
+pub fn streams_topics(topics: &BTreeMap<TopicName, u32>) -> Vec<TopicName> {
+    topics.keys().filter(|topic| common::streams::owner(topic.as_str(), |_| true).is_some()).cloned().collect()
+}
+
 pub struct Cluster {
     client: Client,
-    topics: OnceLock<Result<BTreeMap<TopicName, u32>, Error>>,
+    topics: OnceLock<Result<TopicListing, Error>>,
     topic_defaults: OnceLock<Result<BTreeMap<String, String>, Error>>,
     replica_defaults: OnceLock<Result<ReplicaDefaults, Error>>,
     acls: OnceLock<Result<Option<BTreeSet<Acl>>, Error>>,
@@ -133,10 +146,23 @@ impl Cluster {
 
     /// The listed topics need no further request in `describe_topics`.
     pub fn topics(&self) -> Result<&BTreeMap<TopicName, u32>, Error> {
+        Ok(&self.topic_listing()?.partition_counts)
+    }
+
+    /// See `streams_topics`.
+    pub fn streams_topics(&self) -> Result<&[TopicName], Error> {
+        Ok(&self.topic_listing()?.streams_topics)
+    }
+
+    pub fn topic_listing(&self) -> Result<&TopicListing, Error> {
         once(&self.topics, || {
             let list = self.admin().topic_list()?;
             self.descriptions.add(list.descriptions.into_iter().map(|(topic, found)| (topic, Ok(found))));
-            Ok(list.partition_counts)
+            Ok(TopicListing {
+                partitions: list.partition_counts.values().sum(),
+                streams_topics: streams_topics(&list.partition_counts),
+                partition_counts: Arc::new(list.partition_counts),
+            })
         })
     }
 
@@ -152,8 +178,14 @@ impl Cluster {
         once(&self.acls, || self.admin().acls()).map(Option::as_ref)
     }
 
+    /// Sorted by name, so that a route can search them, or compare them with its last ones in one pass.
     pub fn list_groups(&self) -> Result<&[ListedGroup], Error> {
-        once(&self.listed_groups, || self.admin().list_groups()).map(Vec::as_slice)
+        let list = || {
+            let mut groups = self.admin().list_groups()?;
+            groups.sort_by(|one, other| one.name.cmp(&other.name));
+            Ok(groups)
+        };
+        once(&self.listed_groups, list).map(Vec::as_slice)
     }
 
     pub fn groups(&self) -> Result<&[String], Error> {
@@ -166,12 +198,9 @@ impl Cluster {
         once(&self.empty_groups, || self.group_names(is_empty)).map(Vec::as_slice)
     }
 
-    /// The names are sorted, so that a route can compare them with its last ones in one pass.
     fn group_names(&self, is_wanted: impl Fn(&ListedGroup) -> bool) -> Result<Vec<String>, Error> {
         let wanted = self.list_groups()?.iter().filter(|group| is_wanted(group));
-        let mut names = Vec::from_iter(wanted.map(|group| group.name.clone()));
-        names.sort_unstable();
-        Ok(names)
+        Ok(wanted.map(|group| group.name.clone()).collect())
     }
 
     pub fn describe_topics(&self, topics: &[TopicName]) -> Responses<TopicDescription> {

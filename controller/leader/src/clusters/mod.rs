@@ -15,7 +15,7 @@ mod pool_test;
 pub mod probes;
 
 pub use access::ClusterAccess;
-pub(crate) use cluster::{Cluster, Expected};
+pub(crate) use cluster::{Cluster, Expected, streams_topics};
 pub use pool::KafkaThreads;
 pub use pool::Pools;
 pub(crate) use pool::REUSE_MAX;

@@ -5,16 +5,18 @@
 //!
 //! Clones of a `Probes` share one admin client for each cluster, because a new client needs several round trips to connect
 //! and to find leaders. A `Probes` serves one request of an operator, or one round of a task. So the next one reads the
-//! secrets and certificates again, and inherits no leaders, addresses or connection failures.
+//! secrets and certificates again, and inherits no leaders, addresses or connection failures. Only the
+//! requests that switch many routes at once share their clients.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::hash::Hash;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use common::blocking::{Panicked, call};
 use common::by_side::BySide;
 use common::config::ClusterConfig;
-use common::ids::ClusterName;
+use common::ids::{ClusterName, TopicName};
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::{Error, ErrorKind};
 use model::command_log::BoxFuture;
@@ -22,6 +24,8 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::base::coalesce::Coalesced;
+use crate::base::type_map::TypeMap;
 use crate::clusters::ClusterAccess;
 
 /// How long an operator waits for a cluster. If a cluster does not respond, the search for the cause ends after 3 s.
@@ -37,10 +41,19 @@ const EXTENSION_MAX: Duration = Duration::from_secs(30);
 /// out, so a limit for all clusters would let a lost one block the others.
 const REQUESTS_MAX: usize = 16;
 
+/// How long after its creation a running request passes its clients on: see `with_recent_clients`.
+const RECENT: Duration = Duration::from_secs(1);
+
+type Admins = Mutex<HashMap<ClusterConfig, Arc<dyn ClusterAdmin>>>;
+
 #[derive(Clone)]
 pub struct Probes {
     access: Arc<dyn ClusterAccess>,
-    admins: Arc<Mutex<HashMap<ClusterConfig, Arc<dyn ClusterAdmin>>>>,
+    admins: Arc<Admins>,
+    /// The last clients of `with_recent_clients`, and when they were new.
+    recent: Arc<Mutex<Option<(Instant, Weak<Admins>)>>>,
+    /// A `Coalesced` for each kind of request.
+    coalesced: Arc<TypeMap>,
     threads: Arc<Mutex<BTreeMap<Queue, Arc<Semaphore>>>>,
     /// A cluster that is waited for only briefly.
     lost: Option<ClusterName>,
@@ -58,12 +71,32 @@ enum Queue {
 
 impl Probes {
     pub fn new(access: Arc<dyn ClusterAccess>) -> Self {
-        Self { access, admins: Arc::default(), threads: Arc::default(), lost: None }
+        Self {
+            access,
+            admins: Arc::default(),
+            recent: Arc::default(),
+            coalesced: Arc::default(),
+            threads: Arc::default(),
+            lost: None,
+        }
     }
 
-    /// The probes for another request. They share only the threads with these.
+    /// The probes for another request. They share no client with these.
     pub fn with_new_clients(&self) -> Self {
         Self { admins: Arc::default(), ..self.clone() }
+    }
+
+    /// The probes for one of many concurrent requests. They share the clients of one that has just begun and still runs.
+    pub fn with_recent_clients(&self) -> Self {
+        let mut recent = self.recent.lock();
+        let running =
+            recent.as_ref().filter(|(since, _)| since.elapsed() < RECENT).and_then(|(_, admins)| admins.upgrade());
+        let admins = running.unwrap_or_else(|| {
+            let admins = Arc::default();
+            *recent = Some((Instant::now(), Arc::downgrade(&admins)));
+            admins
+        });
+        Self { admins, ..self.clone() }
     }
 
     /// The same probes for an operator who has declared a cluster lost.
@@ -90,6 +123,31 @@ impl Probes {
         let (probes, config) = (self.clone(), cluster.clone());
         let response = self.run(Queue::Brokers(cluster.name.clone()), move || request(&*probes.admin(&config)?));
         self.wait_for(response, &[cluster], max_wait).await
+    }
+
+    /// Like `send`, for requests about a whole cluster. Concurrent callers with the same key and type of result share them.
+    /// The result is never older than the call.
+    pub async fn send_coalesced<K: Eq + Hash + Send + 'static, T: Send + Sync + 'static>(
+        &self,
+        cluster: ClusterConfig,
+        key: K,
+        max_wait: Duration,
+        request: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+    ) -> Result<Arc<T>, Error> {
+        let (probes, config) = (self.clone(), cluster.clone());
+        let own =
+            self.run(Queue::Brokers(cluster.name.clone()), move || request(&*probes.admin(&config)?).map(Arc::new));
+        let coalesced = self.coalesced.get_or_default::<Coalesced<(ClusterConfig, K), Result<Arc<T>, Error>>>();
+        self.wait_for(coalesced.run((cluster.clone(), key), own), &[cluster], max_wait).await
+    }
+
+    /// The topics of a cluster, with their partition counts.
+    pub async fn topics(
+        &self,
+        cluster: ClusterConfig,
+        max_wait: Duration,
+    ) -> Result<Arc<BTreeMap<TopicName, u32>>, Error> {
+        self.send_coalesced(cluster, (), max_wait, |admin| admin.topics()).await
     }
 
     /// Sends requests to both clusters of a route.

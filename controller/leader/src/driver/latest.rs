@@ -75,7 +75,9 @@ impl<T: Clone, K: Ord + Clone> Latest<T, K> {
         let published = watch::Sender::new(Published { result: None, completed: 0, served: 0, is_stopped: false });
         let channel = Arc::new(Channel { published, last_request: watch::Sender::new(0) });
         let mut channels = self.0.lock();
-        channels.retain(|_, channel| channel.strong_count() > 0);
+        if is_sweep_due(channels.len()) {
+            channels.retain(|_, channel| channel.strong_count() > 0);
+        }
         channels.insert(key.clone(), Arc::downgrade(&channel));
         channel
     }
@@ -83,6 +85,12 @@ impl<T: Clone, K: Ord + Clone> Latest<T, K> {
     fn channel(&self, key: &K) -> Option<Arc<Channel<T>>> {
         self.0.lock().get(key)?.upgrade()
     }
+}
+
+/// Whether to remove the ended entries of a map before the next one is added. A large map does that seldom, so that the
+/// start of many routes takes linear time.
+pub(super) fn is_sweep_due(entries: usize) -> bool {
+    entries.is_multiple_of(entries.next_power_of_two().div_ceil(8))
 }
 
 impl<T: Clone + Default> Latest<T> {

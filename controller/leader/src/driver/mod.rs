@@ -20,7 +20,9 @@ pub(crate) mod task_health;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, ready};
+use std::iter::from_fn;
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::backoff::Backoff;
 use common::ids::{Revision, RouteName};
@@ -29,18 +31,23 @@ use model::command_log::BoxFuture;
 use model::condition::{Code, Condition};
 use model::table::{Route, State};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use crate::LeaderHandle;
 use crate::base::catch_panic::catch_panic;
+use crate::base::context::Context;
 use crate::base::tasks::{End, Tasks};
 use latest::{Channel, Latest, Round};
 use task_health::Health;
 
 /// Without jitter: routes that restart together share their requests.
 const RESTART_BACKOFF: Backoff = Backoff::from_millis(1_000, 60_000);
+
+/// See `linger`. The tasks of one kind wake at most 4,000 times a second.
+const LINGER_PER_ROUTE: Duration = Duration::from_micros(250);
+const LINGER_MIN: Duration = Duration::from_millis(5);
 
 /// A route and its incarnation.
 pub(crate) type Incarnation = (RouteName, Revision);
@@ -134,8 +141,7 @@ async fn follow_routes<T: RouteTask>(
     loop {
         revisions.mark_unchanged();
         let routes = which(&context.log.read());
-        known.retain(|route, _| routes.contains(route));
-        for route in routes {
+        for route in keep_only(&mut known, routes) {
             known.entry(route).or_insert_with_key(|route: &Incarnation| {
                 let removed = CancellationToken::new();
                 let driver = Driver::<T> {
@@ -153,6 +159,31 @@ async fn follow_routes<T: RouteTask>(
             changed = revisions.changed() => if changed.is_err() { return Some(End::NotLeader) },
             end = tasks.ended() => return Some(end),
         }
+    }
+}
+
+/// Removes the entries of other routes, in one pass over both. Returns the routes without an entry.
+fn keep_only<V>(known: &mut BTreeMap<Incarnation, V>, routes: BTreeSet<Incarnation>) -> Vec<Incarnation> {
+    let mut routes = routes.into_iter().peekable();
+    let mut added = Vec::new();
+    known.retain(|route, _| {
+        if routes.next_if_eq(route).is_some() {
+            return true;
+        }
+        added.extend(from_fn(|| routes.next_if(|other| other < route)));
+        routes.next_if_eq(route).is_some()
+    });
+    added.extend(routes);
+    added
+}
+
+/// Waits for further changes, after one of the table has woken the task of each route. Otherwise a command for each of
+/// many routes would wake them all that many times. A few routes do not wait.
+pub(crate) async fn linger(context: &Context) {
+    let routes = context.log.read().routes().len();
+    let time = LINGER_PER_ROUTE.saturating_mul(u32::try_from(routes).unwrap_or(u32::MAX));
+    if time >= LINGER_MIN {
+        sleep(time).await;
     }
 }
 
@@ -217,7 +248,8 @@ impl<T: RouteTask> Driver<T> {
             let round = Round::start(self.channel.clone());
             let started_at = Instant::now();
             self.health.lock().current_at.get_or_insert(started_at);
-            let (outcome, next) = match task.round(&round).await {
+            // Boxed, so that a task needs the memory of a round only during one.
+            let (outcome, next) = match Box::pin(task.round(&round)).await {
                 Ok(finished) => finished,
                 Err(stop) => return stop,
             };

@@ -73,11 +73,10 @@ impl LeaderHandle {
     /// For a switch: what the failed tasks of a route would have found is unknown.
     pub(crate) fn unknown_by_failed_tasks(&self, route: &RouteName) -> Vec<Condition> {
         let mut conditions = Vec::new();
-        let all_health = self.tasks();
         for task in self.store.tasks.lock().iter() {
             let id = (task.name, route.clone());
             if let Some(code) = task.code_if_failed
-                && let Some(failure) = all_health.get(&id).and_then(|health| failure(&id, health))
+                && let Some(failure) = self.store.health.get(&id).and_then(|health| failure(&id, &health))
             {
                 conditions.push(Condition { code, state: ConditionState::Unknown, ..failure });
             }

@@ -9,6 +9,8 @@ use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::latest::is_sweep_due;
+
 #[derive(Default)]
 pub(crate) struct TaskHealth(Mutex<BTreeMap<TaskId, Weak<Mutex<Health>>>>);
 
@@ -30,10 +32,16 @@ impl TaskHealth {
         self.0.lock().iter().filter_map(|(id, health)| Some((id.clone(), health.upgrade()?.lock().clone()))).collect()
     }
 
+    pub fn get(&self, id: &TaskId) -> Option<Health> {
+        Some(self.0.lock().get(id)?.upgrade()?.lock().clone())
+    }
+
     pub fn open(&self, task: &'static str, route: &RouteName) -> Arc<Mutex<Health>> {
         let health = Arc::default();
         let mut all = self.0.lock();
-        all.retain(|_, health| health.strong_count() > 0);
+        if is_sweep_due(all.len()) {
+            all.retain(|_, health| health.strong_count() > 0);
+        }
         all.insert((task, route.clone()), Arc::downgrade(&health));
         health
     }

@@ -1,6 +1,7 @@
 //! What a route selects, by the table.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use common::config::{NameFilter, RouteSettings};
 use common::ids::{RouteName, TopicName};
@@ -39,7 +40,7 @@ pub struct Neighbours {
     pub(super) readers: Vec<Selection>,
     /// The routes in the opposite direction, each with its target topics.
     pub(super) opposite: Vec<(Selection, BTreeSet<TopicName>)>,
-    pub(super) origins: Origins,
+    pub(super) origins: Arc<Origins>,
 }
 
 impl Selection {

@@ -10,14 +10,15 @@
 //! A flow is one topic of one route. Topics are compared by cluster and name, and by topic id, because two cluster
 //! names can mean one Kafka cluster.
 //!
-//! The model borrows the table and uses its ordered maps as the index. So it is always current, and no query reads
-//! a partition. The paths of records with a provenance header are in `table/queries/provenance_paths.rs`, because the
+//! The model borrows the table, so it is always current. No query reads a partition, and `index` saves a query from
+//! reading all routes. The paths of records with a provenance header are in `table/queries/provenance_paths.rs`, because the
 //! table needs them to apply commands.
 
 mod conflicts;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 mod flow;
+mod index;
 mod neighbours;
 pub mod origins;
 mod partners;
@@ -26,6 +27,7 @@ mod topology_test;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::config::RouteSettings;
 use common::ids::{ClusterName, RouteName, TopicId, TopicName};
@@ -40,7 +42,7 @@ pub use neighbours::{Link, OtherWriters, Relation, Writer};
 /// The flows of a table.
 pub struct Topology<'a> {
     state: &'a State,
-    origins: OnceCell<Origins>,
+    origins: OnceCell<Arc<Origins>>,
     matchers: RefCell<BTreeMap<RouteName, Option<NameMatcher>>>,
     /// Flows that the table does not have yet, by target topic.
     uninspected: BTreeMap<TopicName, Vec<Flow>>,
@@ -114,7 +116,7 @@ impl<'a> Topology<'a> {
 
     /// The flows that write a topic, in any state.
     pub fn writers(&self, topic: &ClusterTopic) -> Vec<Flow> {
-        let routes = self.state.routes().iter();
+        let routes = self.rows(index::routes_with(self.state, [&topic.topic]));
         let flows = routes.filter_map(|(name, route)| self.flow(name, route.sources.get(&topic.topic)?));
         let uninspected = self.uninspected.get(&topic.topic).into_iter().flatten().cloned();
         flows.chain(uninspected).filter(|flow| flow.target.is(topic)).collect()
@@ -122,7 +124,9 @@ impl<'a> Topology<'a> {
 
     /// The flows that read a topic, in any state. Includes those of routes that have not found the topic yet.
     pub fn readers(&self, topic: &ClusterTopic) -> Vec<Flow> {
-        let flows = self.state.routes().iter().filter_map(|(name, route)| {
+        let mut routes = index::routes_with(self.state, [&topic.topic]);
+        routes.extend(index::routes_matching(self.state, &topic.topic));
+        let flows = self.rows(routes).filter_map(|(name, route)| {
             if route.settings.source == topic.cluster {
                 self.expected_flow(name, &topic.topic)
             } else {
@@ -152,6 +156,10 @@ impl<'a> Topology<'a> {
             }
         }
         aliases
+    }
+
+    fn rows(&self, names: BTreeSet<RouteName>) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
+        names.into_iter().filter_map(|name| self.state.routes().get_key_value(&name))
     }
 
     /// The flow of a source topic that a route has in the table, or would add because of its patterns.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
 
-use super::{ClusterTopic, Flow, Topology};
+use super::{ClusterTopic, Flow, Topology, index};
 use crate::table::{Phase, Route};
 
 common::named_enums! {
@@ -48,7 +48,7 @@ enum Side {
     Target,
 }
 
-/// An entry of `State::routes`. Each route is compared with all others, so a lookup by name would dominate the cost.
+/// An entry of `State::routes`. A large route is compared with all others, so a lookup by name would dominate the cost.
 type NamedRoute<'a> = (&'a RouteName, &'a Route);
 
 /// A topic of a route in the table.
@@ -63,7 +63,7 @@ impl<'a> Topology<'a> {
     /// The flows of the table that have this relation to a flow of a route, in any state. Ordered by their routes.
     pub fn links(&self, route: &RouteName, relation: Relation) -> Vec<Link> {
         let Some(own) = self.state.routes().get_key_value(route) else { return Vec::new() };
-        let others = self.state.routes().iter().filter(|(other, _)| *other != route);
+        let others = self.rows(index::routes_near(self.state, route)).filter(|(other, _)| *other != route);
         others.flat_map(|other| self.links_between(own, other, relation)).collect()
     }
 

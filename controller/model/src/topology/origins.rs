@@ -2,6 +2,7 @@
 //! feed. Patterns alone would select the wrong topics then. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::config::{RouteSettings, TOPIC};
 use common::ids::{ClusterName, TopicName};
@@ -25,12 +26,20 @@ struct Writer {
 }
 
 impl Origins {
-    pub fn of(state: &State) -> Self {
+    pub fn of(state: &State) -> Arc<Self> {
+        state.derived((), || Self::new(state))
+    }
+
+    fn new(state: &State) -> Self {
         let routes = state.routes();
+        // One route stands for all with its two clusters.
+        let mut links = BTreeMap::new();
+        for Route { settings, .. } in routes.values() {
+            links.insert((&settings.source, &settings.target), settings);
+        }
         let needs_origins = |route: &Route| {
-            let feeds = |other: &Route| feeds_from_third_cluster(&other.settings, &route.settings);
-            route.settings.rename.is_some()
-                || state.direction(route) == Direction::Reverse && routes.values().any(feeds)
+            let feeds = |other: &&RouteSettings| feeds_from_third_cluster(other, &route.settings);
+            route.settings.rename.is_some() || state.direction(route) == Direction::Reverse && links.values().any(feeds)
         };
         if !routes.values().any(needs_origins) {
             return Self::default();

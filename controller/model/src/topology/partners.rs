@@ -17,15 +17,12 @@ use crate::table::{Direction, Phase};
 impl<'a> Topology<'a> {
     /// Two routes stay partners after their rolling switch, until one of them is switched as a whole.
     pub fn partner(&self, name: &RouteName) -> Option<&'a RouteName> {
-        let route = self.state.routes().get(name).filter(|route| route.settings.tags_copies && !route.is_switched())?;
+        self.state.routes().get(name).filter(|route| route.settings.tags_copies && !route.is_switched())?;
         if let Some(partner) = self.state.rolling_partner(name) {
             return Some(partner);
         }
-        let (partner, _) = self.opposite_routes(&route.settings).find(|(other_name, other)| {
-            let is_linked = route.settings.reverse_of.as_ref() == Some(*other_name)
-                || other.settings.reverse_of.as_ref() == Some(name);
-            is_linked && other.settings.tags_copies && other.is_active()
-        })?;
+        let mut paired = self.rows(self.state.paired_routes(name).into_iter().collect());
+        let (partner, _) = paired.find(|(_, other)| other.settings.tags_copies && other.is_active())?;
         Some(partner)
     }
 

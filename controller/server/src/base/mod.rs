@@ -133,6 +133,11 @@ impl Server {
         Ok(Self { confirmed: Some(self.confirmed().await?), ..self.clone() })
     }
 
+    /// Like `confirmed_once`. A command sends such a request for each of its routes, so they share their clients for Kafka.
+    pub(crate) async fn for_switch(&self) -> Result<Self, RequestError> {
+        Ok(Self { probes: self.probes.with_recent_clients(), ..self.confirmed_once().await? })
+    }
+
     /// The context for checks, after a quorum has confirmed the leadership.
     pub(crate) async fn checker(&self) -> Result<Checker, RequestError> {
         Ok(Checker { handle: self.confirmed().await?.handle, probes: self.probes.clone() })

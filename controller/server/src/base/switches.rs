@@ -92,13 +92,15 @@ pub struct OpenSearches {
 }
 
 impl SwitchRuns {
-    /// Also forgets the switches that have left the table.
-    pub fn of(&self, state: &State, id: Revision) -> Arc<SwitchRun> {
+    pub fn of(&self, id: Revision) -> Arc<SwitchRun> {
+        self.0.lock().entry(id).or_default().clone()
+    }
+
+    /// Forgets the switches that have left the table.
+    pub fn forget_ended(&self, state: &State) {
         let switches = state.routes().values().flat_map(|route| &route.switches);
         let ids: BTreeSet<Revision> = switches.map(|switch| switch.id).collect();
-        let mut runs = self.0.lock();
-        runs.retain(|id, _| ids.contains(id));
-        runs.entry(id).or_default().clone()
+        self.0.lock().retain(|id, _| ids.contains(id));
     }
 }
 

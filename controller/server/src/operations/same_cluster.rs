@@ -1,5 +1,7 @@
 //! Whether two names lead to one Kafka cluster.
 
+use std::sync::Arc;
+
 use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
@@ -11,7 +13,7 @@ use leader::clusters::probes::{Probes, TIMEOUT};
 /// What the clusters say of themselves, compared.
 pub enum Comparison {
     /// They are two: the source, the target.
-    Two(ClusterPicture, ClusterPicture),
+    Two(Arc<ClusterPicture>, Arc<ClusterPicture>),
     /// They are one.
     One,
     /// These did not respond.
@@ -23,7 +25,7 @@ pub async fn compare(probes: &Probes, source: ClusterConfig, target: ClusterConf
     let names = BySide { source: source.name.clone(), target: target.name.clone() };
     let look = |cluster: ClusterConfig| {
         let bootstrap = bootstrap(&cluster.properties);
-        probes.send(cluster, TIMEOUT, move |admin| ClusterPicture::of(admin, &bootstrap))
+        probes.send_coalesced(cluster, (), TIMEOUT, move |admin| ClusterPicture::of(admin, &bootstrap))
     };
     match tokio::join!(look(source), look(target)) {
         (Ok(source), Ok(target)) if source.is_same(&target) => Comparison::One,

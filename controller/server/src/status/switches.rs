@@ -14,7 +14,7 @@ pub fn conditions(state: &State, runs: &SwitchRuns) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, route) in state.routes() {
         for switch in &route.switches {
-            let run = runs.of(state, switch.id);
+            let run = runs.of(switch.id);
             let is_stuck = if is_advanced_by_leader(switch) { run.failure().is_some() } else { run.is_interrupted() };
             if is_stuck {
                 conditions.push(condition(state, name, switch, run.failure()));

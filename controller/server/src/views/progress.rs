@@ -20,7 +20,7 @@ pub async fn read(server: &Server, route: &RouteName) -> Result<RouteProgress, R
 
 fn progress(handle: &LeaderHandle, name: RouteName) -> Result<RouteProgress, RequestError> {
     let observed = Observed::of(handle);
-    let is_failing = handle.topic_errors().contains_key(&name);
+    let is_failing = handle.has_topic_error(&name);
     let syncs = handle.groups();
     let state = handle.state();
     let route = lookup::route(&state, &name)?;

@@ -24,6 +24,7 @@ mod task;
 mod ticks;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::ids::{RouteName, TopicName};
 use model::condition::{Code, Condition, ConditionState, Needs, merge_topics, refresh};
@@ -32,6 +33,7 @@ use model::table::{State, SwitchPlan};
 use super::tombstones;
 use super::topics::copied::CopiedTopics;
 use super::topics::view::RouteView;
+use crate::base::coalesce::Coalesced;
 use crate::base::errors::RequestError;
 use crate::driver::scope::{CheckScope, Purpose, SharedResponses};
 use crate::{Checker, LeaderHandle};
@@ -80,8 +82,9 @@ pub async fn with_earlier(
     mut fresh: Vec<Condition>,
 ) -> Vec<Condition> {
     explain_outage_once(&mut fresh);
-    let route = route.clone();
-    let mut earlier = checker.read_table(move |handle| handle.conditions_for_switch(&handle.state(), &route)).await;
+    let of_all_routes = checker.read_table(|handle| Arc::new(Earlier::of(handle, &handle.state())));
+    let of_all_routes = checker.handle.shared::<Coalesced<(), Arc<Earlier>>>().run((), of_all_routes).await;
+    let mut earlier = of_all_routes.of_route(&checker.handle, route);
     // A failover is the remedy for an unknown switch.
     earlier.retain(|one| one.covers_any(&plan.topics) && !(plan.is_failover() && one.code == Code::UnknownSwitch));
     let mut conditions = refresh(earlier, fresh);
@@ -105,14 +108,27 @@ pub fn forget_deleted_records(handle: &LeaderHandle, route: &RouteName, topics: 
 impl LeaderHandle {
     /// What a switch takes from the last results of the tasks.
     pub fn conditions_for_switch(&self, state: &State, route: &RouteName) -> Vec<Condition> {
-        let mut conditions = self.conditions_of_results(state);
-        conditions.extend(self.audits().conditions(state));
+        Earlier::of(self, state).of_route(self, route)
+    }
+}
+
+/// The conditions of all routes that a switch does not evaluate again. Concurrent switches share them.
+struct Earlier(Vec<Condition>);
+
+impl Earlier {
+    fn of(handle: &LeaderHandle, state: &State) -> Self {
+        let mut conditions = handle.conditions_of_results(state);
+        conditions.extend(handle.audits().conditions(state));
         // The checks also repeat the requests behind a note that says that something is unknown.
         let is_repeated =
             |one: &Condition| list::replaces(one.code) || one.is_note() && one.state == ConditionState::Unknown;
-        conditions.retain(|condition| condition.is_on_route(route) && !is_repeated(condition));
-        conditions.extend(self.unknown_by_failed_tasks(route));
-        conditions
+        conditions.retain(|condition| !is_repeated(condition));
+        Self(conditions)
+    }
+
+    fn of_route(&self, handle: &LeaderHandle, route: &RouteName) -> Vec<Condition> {
+        let found = self.0.iter().filter(|condition| condition.is_on_route(route)).cloned();
+        found.chain(handle.unknown_by_failed_tasks(route)).collect()
     }
 }
 

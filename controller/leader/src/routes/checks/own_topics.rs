@@ -8,7 +8,6 @@ use model::condition::{Code, Condition};
 use model::switch::OwnTopics;
 use model::switch::target_topics::AtStart;
 use model::table::{State, SwitchPlan};
-use model::topology::Topology;
 
 use super::target_topics;
 use crate::Checker;
@@ -29,7 +28,7 @@ pub async fn find(
     };
     let name = lookup::route(&handle.state(), route)?.settings.target.clone();
     let target = lookup::cluster(&handle.state(), &name)?;
-    let found = checker.probes.send(target, TIMEOUT, move |admin| Ok(own.among(admin.topics()?.into_keys()))).await;
+    let found = checker.probes.topics(target, TIMEOUT).await.map(|topics| own.among(topics.keys().cloned()));
     Ok(found.map_err(|error| error.context(format_args!("listing the topics of cluster {name}"))))
 }
 
@@ -60,10 +59,6 @@ pub async fn check(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> R
 
 /// The request for checks does not name the reverse route.
 fn existing_reverse(state: &State, name: &RouteName) -> Option<RouteName> {
-    let settings = &state.routes().get(name)?.settings;
-    let topology = Topology::of(state);
-    let found = topology.opposite_routes(settings).find(|(other_name, other)| {
-        settings.reverse_of.as_ref() == Some(*other_name) || other.settings.reverse_of.as_ref() == Some(name)
-    });
-    found.map(|(reverse, _)| reverse.clone())
+    state.routes().get(name)?;
+    state.paired_routes(name).into_iter().next()
 }

@@ -45,7 +45,7 @@ pub async fn of_route(checker: &Checker, route: &RouteName, without_groups: bool
         settings.groups = None;
         depth = Groups::Names;
     }
-    let is_failing = checker.handle.topic_errors().contains_key(route);
+    let is_failing = checker.handle.has_topic_error(route);
     let max_wait = if is_failing { BRIEFLY } else { SHORT_TIMEOUT };
     let view = View::read(checker, route, settings).await?;
     Ok(view.check(checker, depth, max_wait).await)
@@ -107,7 +107,6 @@ fn selection(state: &State, sync: Option<&SyncResult>, route: &RouteName, settin
 /// What the leader knows without a request.
 struct View {
     own: Selection,
-    neighbours: Neighbours,
     clusters: BySide<ClusterConfig>,
 }
 
@@ -115,21 +114,20 @@ impl View {
     async fn read(checker: &Checker, route: &RouteName, settings: RouteSettings) -> Result<Self, RequestError> {
         let route = route.clone();
         let view = checker.read_table(move |handle| {
-            let syncs = handle.groups();
+            let sync = handle.groups_of(&route);
             let state = handle.state();
-            let own = selection(&state, syncs.get(&route), &route, &settings);
-            Ok(Self { neighbours: Neighbours::of(&state, &own), own, clusters: lookup::clusters(&state, &settings)? })
+            let own = selection(&state, sync.as_ref(), &route, &settings);
+            Ok(Self { own, clusters: lookup::clusters(&state, &settings)? })
         });
         view.await
     }
 
     async fn check(&self, checker: &Checker, depth: Groups, max_wait: Duration) -> Checked {
+        let own = self.own.clone();
+        let neighbours = checker.read_table(move |handle| Neighbours::of(&handle.state(), &own)).await;
         let listing =
             read::listing(&checker.probes, self.clusters.clone(), slice::from_ref(&self.own), depth, max_wait).await;
-        Checked {
-            coverage: Coverage::of(&self.own, &self.neighbours, &listing),
-            conditions: findings(&self.own, &listing),
-        }
+        Checked { coverage: Coverage::of(&self.own, &neighbours, &listing), conditions: findings(&self.own, &listing) }
     }
 
     fn for_switch(self, plan: &SwitchPlan, mut conditions: Vec<Condition>) -> Vec<Condition> {

@@ -124,12 +124,16 @@ impl Shared {
         self.memories.lock().entry((name.clone(), route.offsets_since)).or_default().clone()
     }
 
-    fn forget_ended_routes(&self, state: &State) {
-        self.switched.lock().retain(|name, _| state.routes().contains_key(name));
-        self.memories.lock().retain(|(name, added), _| {
-            state.routes().get(name).is_some_and(|route| {
-                route.offsets_since == *added && route.settings.groups.is_some() && route.is_active()
-            })
+    fn forget_if_ended(&self, state: &State, name: &RouteName) {
+        let route = state.routes().get(name);
+        if route.is_none() {
+            self.switched.lock().remove(name);
+        }
+        self.memories.lock().retain(|(other, added), _| {
+            other != name
+                || route.is_some_and(|route| {
+                    route.offsets_since == *added && route.settings.groups.is_some() && route.is_active()
+                })
         });
     }
 
@@ -228,7 +232,7 @@ impl RouteTask for GroupsTask {
             if self.commits_groups {
                 self.shared.errors.forget(route);
             }
-            self.shared.forget_ended_routes(&self.context.log.read());
+            self.shared.forget_if_ended(&self.context.log.read(), route);
             return Err(Stop::Done);
         }
         let requested = Arc::new(self.shared.moves.of(route));

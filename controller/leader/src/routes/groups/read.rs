@@ -3,6 +3,7 @@
 //! A group's *home* is the cluster where its consumers belong, and the other one is its *standby*.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use common::by_side::BySide;
@@ -47,7 +48,8 @@ pub(super) struct Group {
 
 /// The ListGroups responses.
 pub(super) struct Lists<'a> {
-    groups: BySide<Result<BTreeMap<&'a str, &'a ListedGroup>, Error>>,
+    /// Sorted by name.
+    groups: BySide<Result<&'a [ListedGroup], Error>>,
     /// For `unnamed` groups: why the source lists none.
     refusal: Option<Error>,
 }
@@ -80,23 +82,20 @@ impl<'a> Lists<'a> {
         BySide { source, target }: BySide<&'a Cluster>,
         memory: &Memory,
     ) -> Result<Self, Error> {
-        let list = |cluster: &'a Cluster| {
-            cluster.list_groups().map(|all| BTreeMap::from_iter(all.iter().map(|group| (group.name.as_str(), group))))
-        };
         let mut refusal = None;
-        let mut list = |side: Side, cluster: &'a Cluster| match list(cluster) {
+        let mut list = |side: Side, cluster: &'a Cluster| match cluster.list_groups() {
             Err(error) if view.unnamed.is_some() && is_refusal(&error) => {
                 if side == Side::Source {
                     refusal = Some(error);
                 }
-                Ok(BTreeMap::new())
+                Ok(&[][..])
             }
             listed => listed,
         };
         match list(Side::Source, source) {
             Err(error) if memory.groups.is_empty() || error.kind == ErrorKind::Authentication => Err(error),
             at_source => {
-                let at_target = if view.filter.is_some() { list(Side::Target, target) } else { Ok(BTreeMap::new()) };
+                let at_target = if view.filter.is_some() { list(Side::Target, target) } else { Ok(&[][..]) };
                 Ok(Self { groups: BySide { source: at_source, target: at_target }, refusal })
             }
         }
@@ -118,12 +117,22 @@ impl<'a> Lists<'a> {
     }
 
     pub fn get(&self, side: Side, name: &str) -> Option<&'a ListedGroup> {
-        self.groups[side].as_ref().ok()?.get(name).copied()
+        let groups = *self.groups[side].as_ref().ok()?;
+        groups[..groups.partition_point(|group| group.name.as_str() <= name)].last().filter(|group| group.name == name)
     }
 
-    fn all(&self, side: Side) -> impl Iterator<Item = &'a ListedGroup> {
-        self.groups[side].iter().flat_map(|groups| groups.values().copied())
+    /// The groups that begin with a prefix, without those of routes: a cluster has one for each route.
+    fn starting_with(&self, side: Side, prefix: &str) -> impl Iterator<Item = &'a ListedGroup> {
+        let groups = self.groups[side].as_ref().copied().unwrap_or_default();
+        let groups = &groups[prefix_range(groups, prefix)];
+        let of_routes = prefix_range(groups, ROUTE_GROUP_PREFIX);
+        groups[..of_routes.start].iter().chain(&groups[of_routes.end..])
     }
+}
+
+fn prefix_range(sorted: &[ListedGroup], prefix: &str) -> Range<usize> {
+    let start = sorted.partition_point(|group| group.name.as_str() < prefix);
+    start..start + sorted[start..].partition_point(|group| group.name.starts_with(prefix))
 }
 
 impl GroupReader {
@@ -253,10 +262,12 @@ impl GroupReader {
         self.own_matcher = view.filter.as_ref().map(compile).transpose()?;
         self.other_matchers = view.other_filters.iter().map(compile).collect::<Result<_, _>>()?;
         let consumer = GroupType::Consumer;
-        let at_target = lists.all(Side::Target).filter(|group| group.group_type == consumer);
+        let prefixes = || self.own_matcher.iter().chain(&self.other_matchers).flat_map(NameMatcher::prefixes);
+        let listed = |side: Side| prefixes().flat_map(move |prefix| lists.starting_with(side, prefix));
+        let at_target = listed(Side::Target).filter(|group| group.group_type == consumer);
         let mut types = BTreeMap::from_iter(at_target.map(|group| (&group.name, &consumer)));
         types.extend(memory.groups.iter().map(|(name, group)| (name, &group.group_type)));
-        types.extend(lists.all(Side::Source).map(|group| (&group.name, &group.group_type)));
+        types.extend(listed(Side::Source).map(|group| (&group.name, &group.group_type)));
         types.extend(view.groups_at_target.keys().map(|name| (name, &consumer)));
         // `import mm2` keeps the positions of MirrorMaker in such groups.
         let import_prefixes = Side::BOTH.map(|side| format!("mm2.{}-", view.cluster(side)));

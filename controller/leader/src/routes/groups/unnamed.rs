@@ -49,11 +49,8 @@ impl Unnamed {
         if !settings.has_unnamed_groups() || settings.options.rewind_groups {
             return None;
         }
-        let connected = state.routes().iter().filter(|(other, row)| {
-            *other == name
-                || settings.reverse_of.as_ref() == Some(*other)
-                || row.settings.reverse_of.as_ref() == Some(name)
-        });
+        let names = state.reversing_routes(name).into_iter().chain([name.clone()]).chain(settings.reverse_of.clone());
+        let connected = names.filter_map(|name| state.routes().get_key_value(&name));
         let records = connected.map(|(name, row)| (name.clone(), (row.incarnation, row.synced.clone())));
         let writers = BTreeSet::from_iter(links.iter().map(|link| &link.other.route));
         Some(Self {

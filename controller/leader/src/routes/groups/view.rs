@@ -9,6 +9,7 @@
 //! topics. A `Link` pairs this route's flow (`own`) with another route's flow (`other`) that shares a topic.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::by_side::BySide;
 use common::config::{ClusterConfig, Engine, NameFilter};
@@ -62,7 +63,7 @@ pub(super) struct GroupsView {
     pub recreated: BTreeMap<TopicName, Topic>,
     /// The target topics that other routes write, too.
     pub shared: BTreeMap<TopicName, SharedTarget>,
-    opposite_routes: Vec<OppositeRoute>,
+    opposite_routes: Arc<Vec<OppositeRoute>>,
     /// The topics of each cluster whose groups a planned switch is about to move away from it.
     pub switching: BySide<BTreeSet<TopicName>>,
     /// Whether it is the forward route of a rolling switch.
@@ -280,17 +281,22 @@ pub(super) fn is_switching(route: &Route, topic: &TopicName) -> bool {
     plans.any(|plan| plan.is_planned() && (plan.is_whole() || plan.topics.contains(topic)))
 }
 
-fn opposite_routes(state: &State, route: &Route) -> Vec<OppositeRoute> {
-    let is_reverse = |route: &Route| route.settings.reverse_of.is_some() || route.has_outlived_original;
+fn opposite_routes(state: &State, route: &Route) -> Arc<Vec<OppositeRoute>> {
     if is_reverse(route) {
-        return Vec::new();
+        return Arc::default();
     }
+    state.derived((route.settings.source.clone(), route.settings.target.clone()), || find_opposite_routes(state, route))
+}
+
+fn is_reverse(route: &Route) -> bool {
+    route.settings.reverse_of.is_some() || route.has_outlived_original
+}
+
+fn find_opposite_routes(state: &State, route: &Route) -> Vec<OppositeRoute> {
     let topology = Topology::of(state);
     let mut routes = Vec::new();
     for (name, other) in topology.opposite_routes(&route.settings) {
-        let has_partner =
-            is_reverse(other) || state.routes().values().any(|route| route.settings.reverse_of.as_ref() == Some(name));
-        if other.is_in_service() && !has_partner {
+        if other.is_in_service() && !is_reverse(other) && state.reversing_routes(name).is_empty() {
             let copies = other.sources.keys().cloned().collect();
             routes.push(OppositeRoute { copies, groups: other.groups_at_target.keys().cloned().collect() });
         }

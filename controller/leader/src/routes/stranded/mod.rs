@@ -144,8 +144,9 @@ impl RouteTask for StrandedTask {
                     }
                     check_at = Instant::now() + RECOVERY_CHECK_INTERVAL;
                 }
-                changed = revisions.changed() => if changed.is_err() {
-                    std::future::pending::<()>().await;
+                changed = revisions.changed() => match changed {
+                    Ok(()) => driver::linger(&self.context).await,
+                    Err(_) => std::future::pending().await,
                 },
             }
         }

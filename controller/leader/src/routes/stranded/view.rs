@@ -5,6 +5,7 @@
 //! first contact with the old source are counted, and later ones are reported as those of another producer.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::config::{Engine, RouteConfig};
 use common::ids::{Revision, RouteName, TopicId, TopicName, TopicPartition};
@@ -23,7 +24,7 @@ pub(super) struct StrandedView {
     /// Whether the table can store `HandedTopic::is_compacted`.
     pub stores_compaction: bool,
     topics: BTreeSet<TopicName>,
-    origins: Origins,
+    origins: Arc<Origins>,
     direction: Direction,
 }
 
@@ -124,7 +125,7 @@ impl StrandedView {
             // After a switch back, the new topics of the standby are its own.
             None => self.direction != Direction::Reverse,
         };
-        for name in listing.keys() {
+        for (name, _) in matcher.candidates(listing) {
             let is_known =
                 topics.contains_key(name) || self.topics.contains(name) || self.route.removed_topics.contains(name);
             if is_known || !matcher.always_matches(name) || self.origins.excludes(settings, name) {

@@ -16,12 +16,12 @@ use crate::clusters::Cluster;
 /// The changelogs of the source that a route excludes or has removed, each with its group. Sends no request unless
 /// there are some.
 pub(super) fn find(view: &RouteView, source: &Cluster) -> BTreeMap<TopicName, String> {
-    let (Ok(matcher), Ok(listing)) = (&view.matcher, source.topics()) else { return BTreeMap::new() };
+    let (Ok(matcher), Ok(listing)) = (&view.matcher, source.streams_topics()) else { return BTreeMap::new() };
     // The partner of a route has the topics that it leaves out.
     if view.streams_rivals.is_none() || view.has_partner {
         return BTreeMap::new();
     }
-    let excluded = listing.keys().filter(|topic| {
+    let excluded = listing.iter().filter(|topic| {
         topic.as_str().ends_with("-changelog")
             && !view.topics.contains_key(*topic)
             && (matcher.excludes(topic.as_str()) || view.removed_topics.contains(*topic))

@@ -20,7 +20,10 @@ impl Memories {
     /// Also forgets the routes that are gone.
     pub fn of(&mut self, state: &State, route: &RouteName) -> Arc<Mutex<Memory>> {
         let added = |name: &RouteName| state.routes().get(name).map(|known| known.offsets_since);
-        self.0.retain(|(name, revision), _| added(name) == *revision);
+        // Seldom enough that the start of many routes takes linear time.
+        if self.0.len() > state.routes().len() {
+            self.0.retain(|(name, revision), _| added(name) == *revision);
+        }
         let restore = || Arc::new(Mutex::new(Memory::restore(state, route)));
         self.0.entry((route.clone(), added(route))).or_insert_with(restore).clone()
     }

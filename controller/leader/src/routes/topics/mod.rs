@@ -54,6 +54,7 @@ pub(crate) mod requests;
 pub mod selection;
 pub mod settings;
 mod streams;
+mod surroundings;
 #[cfg(test)]
 mod synced_test;
 pub mod targets;
@@ -86,7 +87,7 @@ impl LeaderHandle {
         self.shared::<Shared>().errors.all()
     }
 
-    pub(crate) fn has_topic_error(&self, route: &RouteName) -> bool {
+    pub fn has_topic_error(&self, route: &RouteName) -> bool {
         self.shared::<Shared>().errors.has(route)
     }
 

@@ -1,6 +1,7 @@
 //! The first step of an inspection: reads the topics of a route on both clusters, and the offsets in its group. Changes nothing. Blocks.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use common::by_side::BySide;
 use common::identity::CommittedOffset;
@@ -65,7 +66,7 @@ pub(crate) struct FirstInspection {
     /// The greatest stored epoch.
     pub epoch: Epoch,
     /// The topics of the source with their number of partitions.
-    pub partitions: BTreeMap<TopicName, u32>,
+    pub partitions: Arc<BTreeMap<TopicName, u32>>,
     /// The ends of the partitions, if the route starts at the latest records. Records after the first inspection are copied, however
     /// long it takes until a partition is claimed.
     pub ends: BTreeMap<TopicPartition, NextOffset>,
@@ -144,7 +145,12 @@ impl Observer {
                 _ => BTreeMap::new(),
             };
             let epoch = stored.values().map(CommittedOffset::epoch).max().unwrap_or_default();
-            self.first = Some(FirstInspection { is_fresh, epoch, partitions: source.topics()?.clone(), ends });
+            self.first = Some(FirstInspection {
+                is_fresh,
+                epoch,
+                partitions: source.topic_listing()?.partition_counts.clone(),
+                ends,
+            });
             return Ok(stored);
         }
         let read = if partitions.is_empty() { Vec::new() } else { read(&mut group, partitions)? };

@@ -11,7 +11,7 @@ use model::topology::origins::is_named_after_target;
 
 use super::streams::Search;
 use super::view::RouteView;
-use crate::clusters::Cluster;
+use crate::clusters::{Cluster, streams_topics};
 
 /// A topic of a cluster: `Ok(None)` if it does not exist.
 pub type Described = Result<Option<TopicDescription>, Error>;
@@ -40,7 +40,7 @@ impl Selected {
                 .map(|found| found.map(|offsets| offsets.to_vec()))
                 .collect())
         };
-        let search = search(view, listing, followed);
+        let search = search(view, source.streams_topics()?, followed);
         let internal = search.and_then(|search| search.run(|topic| is_selected(view, topic), list, read).ok());
         Self::with(view, listing, &internal.unwrap_or_default())
     }
@@ -49,7 +49,8 @@ impl Selected {
     pub fn of(view: &RouteView, source: &dyn ClusterAdmin, listing: &BTreeMap<TopicName, u32>) -> Result<Self, Error> {
         let list = || Ok(source.list_groups()?.into_iter().map(|group| group.name).collect());
         let read = |groups: &[String]| source.offsets_of_groups(groups);
-        let search = search(view, listing, None);
+        let names = streams_topics(listing);
+        let search = search(view, &names, None);
         let internal = search.and_then(|search| search.run(|topic| is_selected(view, topic), list, read).ok());
         Self::with(view, listing, &internal.unwrap_or_default())
     }
@@ -60,8 +61,9 @@ impl Selected {
         internal: &BTreeSet<TopicName>,
     ) -> Result<Self, Error> {
         let matcher = view.matcher.as_ref().map_err(|error| Error::new(ErrorKind::Config, error))?;
-        let matched = listing
-            .keys()
+        let candidates = BTreeSet::from_iter(matcher.candidates(listing).map(|(name, _)| name).chain(internal));
+        let matched = candidates
+            .into_iter()
             .filter(|name| !view.topics.contains_key(*name) && (is_selected(view, name) || internal.contains(*name)));
         let known = view.topics.iter().filter(|(_, topic)| !topic.is_leaving()).map(|(name, _)| name);
         let route = &view.route;
@@ -132,18 +134,24 @@ fn is_selected(view: &RouteView, topic: &TopicName) -> bool {
 
 fn search<'a>(
     view: &'a RouteView,
-    listing: &'a BTreeMap<TopicName, u32>,
+    names: &'a [TopicName],
     followed: Option<&'a BTreeSet<String>>,
 ) -> Option<Search<'a>> {
     let rivals = view.streams_rivals.as_ref()?;
     let matcher = view.matcher.as_ref().ok()?;
-    let candidates = listing.keys().filter(|topic| {
+    let candidates = names.iter().filter(|topic| {
         matcher.may_carry(topic)
             && !view.topics.contains_key(*topic)
             && !view.removed_topics.contains(*topic)
             && !matcher.matches(topic)
     });
-    Some(Search { candidates: candidates.collect(), groups: view.settings.groups.as_ref()?, followed, rivals })
+    Some(Search {
+        route: &view.route,
+        candidates: candidates.collect(),
+        groups: view.settings.groups.as_ref()?,
+        followed,
+        rivals,
+    })
 }
 
 /// Describes topics. If the cluster does not support that, uses its list of topics, which has no ids, and sets the flag.

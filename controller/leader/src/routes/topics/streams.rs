@@ -6,25 +6,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{NameFilter, RouteSettings};
-use common::ids::{RouteName, TopicName};
+use common::ids::{ClusterName, RouteName, TopicName};
 use common::streams::owner;
 use kafka_core::client::admin::GroupOffsets;
 use kafka_core::error::Error;
 use model::name_matcher::NameMatcher;
-use model::table::State;
-use model::topology::Topology;
+use model::table::Route;
 
-/// Another route that can write topics with their source names to the same cluster.
+/// A route that can write topics with their source names to the same cluster.
 #[derive(Clone, Debug)]
 pub struct Rival {
+    name: RouteName,
     filter: NameFilter,
-    /// Whether the route leaves an application alone that also reads topics of this one. Either this one takes its
-    /// internal topics, or it has another source: the state of two applications must not be mixed.
-    goes_first: bool,
+    has_other_source: bool,
+    has_unnamed_groups: bool,
 }
 
 /// What a route knows without a request.
 pub(super) struct Search<'a> {
+    pub route: &'a RouteName,
     /// The internal topics of the source that the route could add.
     pub candidates: Vec<&'a TopicName>,
     pub groups: &'a NameFilter,
@@ -39,16 +39,23 @@ pub(super) fn carries_topics(settings: &RouteSettings) -> bool {
     settings.groups.is_some() && settings.rename.is_none() && !has_only_switched_topics
 }
 
-pub(super) fn rivals(state: &State, name: &RouteName, settings: &RouteSettings) -> Vec<Rival> {
-    let topology = Topology::of(state);
-    let others = topology
-        .routes_into(&settings.target)
-        .filter(|(other, row)| *other != name && row.settings.rename.is_none() && row.is_in_service());
-    let rivals = others.map(|(other, row)| Rival {
-        filter: row.settings.filter.clone(),
-        goes_first: row.settings.source != settings.source || other < name && row.settings.has_unnamed_groups(),
-    });
-    rivals.collect()
+impl Rival {
+    /// For a route into the same cluster as one from `source`.
+    pub(super) fn of(name: &RouteName, route: &Route, source: &ClusterName) -> Option<Self> {
+        let settings = &route.settings;
+        (settings.rename.is_none() && route.is_in_service()).then(|| Self {
+            name: name.clone(),
+            filter: settings.filter.clone(),
+            has_other_source: settings.source != *source,
+            has_unnamed_groups: settings.has_unnamed_groups(),
+        })
+    }
+
+    /// Whether a route leaves an application alone that also reads topics of this one. Either this one takes its
+    /// internal topics, or it has another source: the state of two applications must not be mixed.
+    fn goes_before(&self, route: &RouteName) -> bool {
+        self.has_other_source || self.name < *route && self.has_unnamed_groups
+    }
 }
 
 impl Search<'_> {
@@ -66,7 +73,8 @@ impl Search<'_> {
         if self.candidates.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let rivals = self.rivals.iter().filter_map(|rival| Some((NameMatcher::new(&rival.filter).ok()?, rival)));
+        let others = self.rivals.iter().filter(|rival| rival.name != *self.route);
+        let rivals = others.filter_map(|rival| Some((NameMatcher::new(&rival.filter).ok()?, rival)));
         let rivals = Vec::from_iter(rivals);
         self.candidates.retain(|topic| !rivals.iter().any(|(matcher, _)| matcher.matches(topic)));
         let listed = list()?;
@@ -83,7 +91,7 @@ impl Search<'_> {
         let mut found = BTreeSet::new();
         for (internal, offsets) in topics.into_values().zip(offsets) {
             let inputs = || offsets.iter().flatten().map(|(partition, _)| &partition.topic);
-            let mut first = rivals.iter().filter(|(_, rival)| rival.goes_first);
+            let mut first = rivals.iter().filter(|(_, rival)| rival.goes_before(self.route));
             if inputs().any(&is_copied) && !first.any(|(matcher, _)| inputs().any(|topic| matcher.matches(topic))) {
                 found.extend(internal.into_iter().cloned());
             }

@@ -139,6 +139,7 @@ impl RouteTask for TopicsTask {
             if revisions.changed().await.is_err() {
                 pending::<()>().await;
             }
+            driver::linger(&self.context).await;
         }
     }
 
@@ -216,7 +217,12 @@ impl TopicsTask {
             // The table has changed during a long wait for a thread. The round's responses may be older than the new view.
             let view = RouteView::of(&log.read(), &route, incarnation);
             let view = view.filter(|view| (&view.source, &view.target) == (&earlier.source, &earlier.target));
-            view.map(|view| inspector.lock().inspect(&view, &clusters.each_ref().map(Cluster::fresh))).transpose()
+            let Some(view) = view else { return Ok(None) };
+            if view.has_same_rows(&earlier) {
+                // With many routes, the changes are those of others. Requests of its own would delay all routes further.
+                return inspector.lock().inspect(&view, clusters).map(Some);
+            }
+            inspector.lock().inspect(&view, &clusters.each_ref().map(Cluster::fresh)).map(Some)
         };
         self.pools.run([&view.source, &view.target], expect, inspect).await
     }

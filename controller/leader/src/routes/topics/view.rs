@@ -16,6 +16,7 @@ use model::topology::{Flow, OtherWriters, Topology};
 
 use super::config_keys::inheriting;
 use super::streams::{self, Rival};
+use super::surroundings::Surroundings;
 
 /// Topics that wait for an inspection.
 pub(crate) type PendingTopics = BTreeSet<(TopicName, Option<Revision>)>;
@@ -55,9 +56,9 @@ pub struct RouteView {
     /// A session that copies each topic, for those that are copied.
     pub sessions: BTreeMap<TopicName, SessionId>,
     /// The consumer groups of the fleet's own routes on the target cluster.
-    pub groups_at_target: BTreeSet<String>,
+    pub groups_at_target: Arc<BTreeSet<String>>,
     /// The groups of applications whose home is the target cluster, by any route into it.
-    pub moved_groups: BTreeSet<String>,
+    pub moved_groups: Arc<BTreeSet<String>>,
     /// Whether a route in the opposite direction copies what applications write at the target.
     pub is_active_active: bool,
     /// The other routes that write the target topics of the table.
@@ -68,9 +69,9 @@ pub struct RouteView {
     /// target at the same moment, and only one may start.
     pub competes_for_targets: bool,
     /// `None` unless the route adds the internal topics of Kafka Streams applications.
-    pub(super) streams_rivals: Option<Vec<Rival>>,
+    pub(super) streams_rivals: Option<Arc<[Rival]>>,
     /// Where topics come from, if a route renames topics.
-    pub origins: Origins,
+    pub origins: Arc<Origins>,
     /// For the reverse route of a switch: by source topic, the id of the topic from which the switched route has copied it.
     pub originals: BTreeMap<TopicName, TopicId>,
     /// For the later of two routes that a switch connects: what the earlier one knew of the originals.
@@ -98,6 +99,7 @@ impl RouteView {
         let cluster = |name| state.clusters().get(name).cloned();
         let (switched, topics): (Vec<_>, Vec<_>) = state.topics_of(name).partition(|(_, topic)| topic.is_switched());
         let topology = Topology::of(state);
+        let around = Surroundings::of(state, &route.settings);
         let has_other_names = route.sources.iter().any(|(target, source)| target != source);
         let switched_route = route.settings.reverse_of.as_ref().and_then(|other| state.routes().get(other));
         let late_starts: BTreeMap<_, _> = state
@@ -140,26 +142,14 @@ impl RouteView {
                 .partitions_of_route(name)
                 .filter_map(|(id, partition_row)| Some((id.topic.clone(), partition_row.assignment.owner()?.0)))
                 .collect(),
-            groups_at_target: topology
-                .routes_from(&route.settings.target)
-                .map(|(_, other)| other.settings.group.clone())
-                .collect(),
-            moved_groups: topology
-                .routes_into(&route.settings.target)
-                .flat_map(|(_, writer)| writer.groups_at_target.keys().cloned())
-                .collect(),
-            is_active_active: route.settings.has_provenance()
-                && topology.opposite_routes(&route.settings).any(|(_, other)| other.settings.has_provenance()),
+            groups_at_target: around.groups_at_target.clone(),
+            moved_groups: around.moved_groups.clone(),
+            is_active_active: route.settings.has_provenance() && around.has_opposite_provenance,
             other_writers: topology.other_writers(name),
-            may_share_targets: topology.routes_into(&route.settings.target).any(|(other, row)| {
-                let renames = has_other_names || row.settings.rename.is_some() || route.settings.rename.is_some();
-                other != name && !row.is_switched() && (renames || row.settings.source != route.settings.source)
-            }),
-            competes_for_targets: topology
-                .routes_into(&route.settings.target)
-                .any(|(_, writer)| writer.settings.options.keeps_offsets()),
+            may_share_targets: around.writers > 1 && (has_other_names || around.has_mixed_writers),
+            competes_for_targets: around.competes_for_targets,
             streams_rivals: (streams::carries_topics(&route.settings) && !route.is_recovery())
-                .then(|| streams::rivals(state, name, &route.settings)),
+                .then(|| around.rivals.clone()),
             origins: Origins::of(state),
             originals: originals(state, &route.settings),
             synced_before_switch: match state.direction(route) {
@@ -182,13 +172,25 @@ impl RouteView {
                 .filter(|(_, topic)| topic.follows_deleted_topic)
                 .map(|(_, topic)| topic.target.clone())
                 .collect(),
-            gets_acls_back: topology.opposite_routes(&route.settings).any(|(other, row)| {
-                row.settings.options.acls && !row.is_switched() && !topology.only_rolls_back(other)
-            }),
+            gets_acls_back: around.gets_acls_back,
             foreign_match: OwnTopics::example_of(state, name).cloned(),
             fleet: state.fleet().clone(),
             settings: route.settings.clone(),
         })
+    }
+
+    /// Whether the route, its topics and the other writers of its targets are as in another view of this incarnation.
+    pub fn has_same_rows(&self, other: &Self) -> bool {
+        (self.paused, self.is_switching, self.has_partner) == (other.paused, other.is_switching, other.has_partner)
+            && self.has_discovered_topics == other.has_discovered_topics
+            && self.settings == other.settings
+            && self.removed_topics == other.removed_topics
+            && self.rolling == other.rolling
+            && self.synced == other.synced
+            && self.sessions == other.sessions
+            && self.moved_groups == other.moved_groups
+            && self.topics == other.topics
+            && self.other_writers == other.other_writers
     }
 
     pub fn clusters(&self) -> BySide<ClusterConfig> {

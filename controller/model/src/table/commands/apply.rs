@@ -4,6 +4,7 @@ use common::bug::{self, Bug};
 use common::ids::Revision;
 
 use super::batch;
+use crate::derived::Derived;
 use crate::table::queries::invariants;
 use crate::table::rows::{Session, State};
 use crate::table::stored::fingerprint;
@@ -40,6 +41,13 @@ impl State {
     }
 
     fn apply_unchecked(&mut self, revision: Revision, envelope: Envelope) -> Result<Outcome, Rejection> {
+        self.derived = Derived::suspended();
+        let result = self.execute(revision, envelope);
+        self.derived = Derived::default();
+        result
+    }
+
+    fn execute(&mut self, revision: Revision, envelope: Envelope) -> Result<Outcome, Rejection> {
         assert!(revision > self.revision, "revision {revision} was applied after {}", self.revision);
         let Envelope { request, actor, address, time_ms, command } = envelope;
         let audit = address.zip(request).map(|(address, request)| self.audit(&command, address, request));

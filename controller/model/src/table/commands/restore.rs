@@ -3,6 +3,7 @@
 
 use common::ids::{FleetIncarnation, Revision};
 
+use crate::derived::Derived;
 use crate::table::rows::State;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
 
@@ -25,6 +26,7 @@ impl State {
     /// epoch, because the route may have been removed and added again since the backup. For the same reason, the
     /// offsets of removed routes are not deleted.
     pub fn restore(&mut self, time_ms: i64, actor: &str) {
+        self.derived = Derived::suspended();
         let revision = Revision(beyond(self.revision.0, time_ms));
         let stamp = Stamp { revision, time_ms, actor: actor.to_owned() };
         let text = format!("the fleet was restored from a backup of revision {}", self.revision);
@@ -39,6 +41,7 @@ impl State {
         self.routes.renew(revision, |_, _| true);
         self.incarnation = FleetIncarnation(beyond(self.incarnation.0, time_ms));
         self.revision = revision;
+        self.derived = Derived::default();
     }
 
     /// Cancels the pending deletion of removed routes' offsets.

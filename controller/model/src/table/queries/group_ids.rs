@@ -9,6 +9,9 @@ use common::ids::{ClusterName, RouteName};
 use crate::table::rows::State;
 use crate::table::types::outcome::Rejection;
 
+/// Each value of `--group-id`, with the source of its route.
+struct GroupIds(Vec<(ClusterName, String)>);
+
 impl State {
     /// The route that has this group, or a removed one whose offsets are not deleted yet.
     pub fn route_with_group(&self, cluster: &ClusterName, group: &str) -> Option<&RouteName> {
@@ -33,8 +36,12 @@ impl State {
 
     /// The values of `--group-id` on both clusters of a route.
     pub fn group_ids_around(&self, route: &RouteSettings) -> BTreeSet<String> {
-        let all = self.routes.values().map(|other| &other.settings);
-        let near = all.filter(|other| other.source == route.source || other.source == route.target);
-        near.map(|other| other.options.group_id.clone()).filter(|group| !group.is_empty()).collect()
+        let all = self.derived((), || {
+            let named =
+                self.routes.values().map(|other| &other.settings).filter(|other| !other.options.group_id.is_empty());
+            GroupIds(named.map(|other| (other.source.clone(), other.options.group_id.clone())).collect())
+        });
+        let near = all.0.iter().filter(|(cluster, _)| *cluster == route.source || *cluster == route.target);
+        near.map(|(_, group)| group.clone()).collect()
     }
 }

@@ -14,6 +14,7 @@ use super::requests::Requests;
 use super::{
     Balance, Events, LeftImport, PartitionRow, ReassignmentDelay, Retired, Route, Rows, Session, Token, Topic, Worker,
 };
+use crate::derived::Derived;
 use crate::table::types::event::Event;
 use crate::table::types::feature::Feature;
 use crate::table::types::fence::Fence;
@@ -51,6 +52,7 @@ pub struct State {
     pub(in crate::table) tokens: BTreeMap<MemberName, Token>,
     pub(in crate::table) requests: Requests,
     pub(in crate::table) events: Events,
+    pub(in crate::table) derived: Derived,
 }
 
 impl State {
@@ -77,6 +79,7 @@ impl State {
             tokens: BTreeMap::new(),
             requests: Requests::default(),
             events: Events::default(),
+            derived: Derived::default(),
         }
     }
 
@@ -92,6 +95,16 @@ impl State {
     pub fn found(&mut self, fleet: FleetId) {
         assert_eq!(self.revision, Revision::default(), "fleet {} can't become {fleet}", self.fleet);
         self.fleet = fleet;
+    }
+
+    /// Computes a value once for this table and key, so that work for each route need not read all routes. `compute` may
+    /// depend on nothing else. The type names the value, so each use has a type of its own.
+    pub fn derived<K, T>(&self, key: K, compute: impl FnOnce() -> T) -> Arc<T>
+    where
+        K: Ord + Send + 'static,
+        T: Send + Sync + 'static,
+    {
+        self.derived.get(key, compute)
     }
 
     pub fn fleet(&self) -> &FleetId {

@@ -463,6 +463,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
         tokens: BTreeMap::new(),
         requests: table.requests.into(),
         events: thaw_events(table.events),
+        derived: Default::default(),
     })
 }
 

@@ -1,6 +1,7 @@
 //! Chooses how a route copies records.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::by_side::BySide;
@@ -186,8 +187,13 @@ fn read_unknown(target: &ClusterConfig, error: &Error) -> String {
 
 /// Checks whether both clusters have the requests for whole batches.
 async fn support(server: &Server, source: &ClusterConfig, target: &ClusterConfig, timeout: Duration) -> Obstacles {
-    let look = |cluster: &ClusterConfig, side| {
-        server.probes.send(cluster.clone(), timeout, move |admin| admin.check_batches(side))
+    let look = async |cluster: &ClusterConfig, side| {
+        let check = move |admin: &dyn ClusterAdmin| admin.check_batches(side);
+        server
+            .probes
+            .send_coalesced(cluster.clone(), side == Side::Source, timeout, check)
+            .await
+            .map(Arc::unwrap_or_clone)
     };
     let (of_source, of_target) = tokio::join!(look(source, Side::Source), look(target, Side::Target));
     let mut obstacles = Obstacles::default();

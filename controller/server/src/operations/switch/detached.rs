@@ -20,6 +20,7 @@ pub async fn advance_detached(server: Server) {
     loop {
         sleep(STEP_INTERVAL).await;
         let Some(leading) = server.current_leader.leading() else { continue };
+        leading.switches.forget_ended(&leading.handle.state());
         open_interrupted_sources(&leading.handle.state(), &leading.switches);
         let requests = requests(&leading.handle.state(), &leading.switches);
         let server = server.for_request(None);
@@ -31,7 +32,7 @@ pub async fn advance_detached(server: Server) {
 fn open_interrupted_sources(state: &State, runs: &SwitchRuns) {
     let switches = state.routes().values().flat_map(|route| &route.switches);
     for switch in switches.filter(|switch| !is_advanced_by_leader(switch)) {
-        runs.of(state, switch.id).open_source_if_interrupted();
+        runs.of(switch.id).open_source_if_interrupted();
     }
 }
 
@@ -39,7 +40,7 @@ fn requests(state: &State, runs: &SwitchRuns) -> Vec<StepRequest> {
     let mut requests = Vec::new();
     for (name, route) in state.routes() {
         for switch in route.switches.iter().filter(|switch| is_advanced_by_leader(switch)) {
-            if !switch.plan.detached && !runs.of(state, switch.id).is_interrupted() {
+            if !switch.plan.detached && !runs.of(switch.id).is_interrupted() {
                 continue;
             }
             let context = RequestContext {

@@ -18,6 +18,7 @@ pub async fn dry_run(
     plan: &SwitchPlan,
     checks_clusters: bool,
 ) -> Result<Report, RequestError> {
+    let server = &server.for_switch().await?;
     if validity(server, route, plan).await? == Validity::Done {
         return Ok(Report::new(final_state(plan)));
     }

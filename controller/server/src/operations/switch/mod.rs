@@ -54,7 +54,7 @@ pub async fn start(
     route: RouteName,
     plan: SwitchPlan,
 ) -> Result<Report, RequestError> {
-    let server = &server.confirmed_once().await?;
+    let server = &server.for_switch().await?;
     let leading = server.confirmed().await?;
     if validity(server, &route, &plan).await? == Validity::Done {
         // The steps wait for the fence.
@@ -70,7 +70,7 @@ pub async fn start(
     let Some(switch) = lookup::route(&state, &route)?.switch_of(&topics) else {
         return Err(Rejection::RouteChanged(route).into());
     };
-    let run = leading.switches.of(&state, switch.id);
+    let run = leading.switches.of(switch.id);
     if has_checked_producer_ids && let Ok(mut work) = run.work.try_lock() {
         work.has_checked_producer_ids = true;
     }
@@ -163,7 +163,7 @@ pub async fn cancel(
     let runs: Vec<_> = {
         let state = leading.handle.state();
         let switches = lookup::route(&state, &route)?.switches.iter().filter(|switch| switch.plan.overlaps(&topics));
-        switches.map(|switch| leading.switches.of(&state, switch.id)).collect()
+        switches.map(|switch| leading.switches.of(switch.id)).collect()
     };
     let mut locks = Vec::new();
     for run in &runs {

@@ -39,7 +39,7 @@ pub struct StepRequest {
 }
 
 pub async fn run(server: &Server, request: StepRequest) -> Result<Report, RequestError> {
-    let mut server = server.confirmed_once().await?;
+    let mut server = server.for_switch().await?;
     let leading = server.confirmed().await?;
     let handle = &leading.handle;
     let in_table = || {
@@ -47,7 +47,7 @@ pub async fn run(server: &Server, request: StepRequest) -> Result<Report, Reques
         Ok::<_, RequestError>(switch.filter(|switch| switch.plan.starts_rolling() || !request.starts_rolling))
     };
     let Some(Switch { id, .. }) = in_table()? else { return ended(&server, handle, &request).await };
-    let run = leading.switches.of(&handle.state(), id);
+    let run = leading.switches.of(id);
     let mut work = run.work.lock().await;
     // Another request may have had the lock.
     let Some(switch) = in_table()?.filter(|switch| switch.id == id) else {

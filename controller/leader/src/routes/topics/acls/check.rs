@@ -33,6 +33,7 @@ pub(crate) async fn check(scope: &CheckScope) -> Vec<Condition> {
 }
 
 /// What one cluster tells about access to it.
+#[derive(Clone)]
 pub struct Access {
     cluster: ClusterConfig,
     /// `None` without an authorizer. Those of the fence are left out.
@@ -84,7 +85,8 @@ impl Access {
                 groups,
             })
         };
-        checker.probes.send(cluster.clone(), TIMEOUT, request).await.unwrap_or_else(|error| Self {
+        let response = checker.probes.send_coalesced(cluster.clone(), with_groups, TIMEOUT, request).await;
+        response.map(Arc::unwrap_or_clone).unwrap_or_else(|error| Self {
             cluster,
             acls: Err(error.clone()),
             users: Err(error.clone()),

@@ -143,7 +143,7 @@ impl Inspector {
         let [source, target] = clusters;
         let mut inspection = Inspection::default();
         let listing = source.topics()?;
-        inspection.source_partitions = listing.values().sum();
+        inspection.source_partitions = source.topic_listing()?.partitions;
         inspection.notes.excluded_changelogs = excluded_changelogs::find(view, source);
         self.memory.lock().acls.begin(&*self.log, view, source);
         let mut observed = self.observer.observe(view, clusters, &mut inspection)?;

@@ -23,7 +23,7 @@ pub(crate) async fn check(scope: &CheckScope) -> Vec<Condition> {
     if at_source.is_empty() {
         return conditions;
     }
-    let request = checker.probes.send(target.clone(), TIMEOUT, |admin| admin.topics());
+    let request = checker.probes.topics(target.clone(), TIMEOUT);
     let at_target = scope.responses.get(target.name.clone(), request).await;
     let at_target = match &*at_target {
         Ok(counts) => counts,
