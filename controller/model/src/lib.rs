@@ -13,6 +13,7 @@
 //!   fence/          which ACLs keep applications from writing to a standby
 //!   switch/         the state machine of a switch; `controller/server` executes its steps
 //!   derived.rs      values that many routes read, computed once between two commands
+//!   vec_map.rs      a map that takes little memory for few entries
 //!   command_log.rs  how the leader proposes commands; `controller/raft` implements it
 //! ```
 
@@ -29,3 +30,4 @@ pub mod state_topics;
 pub mod switch;
 pub mod table;
 pub mod topology;
+pub mod vec_map;

@@ -16,7 +16,7 @@ use crate::condition::{Code, Condition, Effect, remedy_by_example};
 
 /// The groups that read topics of the switch and topics that stay.
 pub(super) fn split(observed: &Observation) -> Vec<Condition> {
-    let Some(Groups { all, target, .. }) = &observed.groups else { return Vec::new() };
+    let Some(Groups { all, target, .. }) = observed.groups.as_deref() else { return Vec::new() };
     let check = |group: &Group| {
         let detail = format!("also reads topics that stay: {}", listed(&group.staying));
         let remedy = if group.moves_state {
@@ -48,7 +48,7 @@ fn remedy_if_stayed(first: &Group, names: &[String], route: &RouteName, target: 
 
 /// One line for the groups with the same finding, the most severe ones first.
 pub(super) fn all(observed: &Observation, lacks_source: bool, unread_bound: &str) -> Vec<Condition> {
-    let Some(groups) = &observed.groups else {
+    let Some(groups) = observed.groups.as_deref() else {
         let detail = "the route keeps no groups, so consumers do not continue at the target where they stopped";
         return Vec::from_iter(
             observed.may_leave_groups.then(|| Condition::failed(Code::GroupsLeftBehind, detail, "")),

@@ -144,7 +144,7 @@ impl Groups {
         let streams_applications = BTreeSet::from_iter(
             one_way.filter_map(|topic| streams::owner(topic.name.as_str(), |id| staying.contains_key(id))),
         );
-        let mut all = Vec::new();
+        let mut all = Vec::with_capacity(synced.all.len());
         for row in &synced.all {
             let offsets = Vec::from_iter(row.offsets.iter().filter(|offset| plan.covers(&offset.topic)).cloned());
             if offsets.is_empty() && !row.offsets.is_empty() {

@@ -1,6 +1,7 @@
 //! Sorts the topics and groups of a switch by what stands in their way.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::command;
 use common::ids::{ClusterName, Partition, RouteName, TopicName};
@@ -42,7 +43,7 @@ pub struct Observation {
     pub(super) topics: Topics,
     pub(super) rolling: RollingTopics,
     /// `None` if the route keeps no groups.
-    pub(super) groups: Option<Groups>,
+    pub(super) groups: Option<Arc<Groups>>,
     /// Whether it keeps none although nobody has declined them, and the switch does not look for them at the source.
     pub(super) may_leave_groups: bool,
 }
@@ -115,7 +116,7 @@ impl Observation {
             is_preparing: false,
             topics: Topics::default(),
             rolling: RollingTopics::default(),
-            groups: route.groups.as_ref().map(|synced| Groups::of(route, synced, plan)),
+            groups: route.groups.as_ref().map(|synced| Arc::new(Groups::of(route, synced, plan))),
             may_leave_groups: route.groups.is_none() && !plan.is_planned() && !settings.declines(Protection::Groups),
         };
         for topic in route.moving_topics(plan) {

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use common::by_side::BySide;
 use common::ids::TopicPartition;
+use model::vec_map::VecMap;
 use tokio::time::Instant;
 
 use super::status::{GroupStatus, Position};
@@ -21,7 +22,7 @@ const SAMPLES_MAX: usize = 16;
 
 /// By home, group and partition at home.
 #[derive(Default)]
-pub(super) struct Ages(BySide<BTreeMap<String, BTreeMap<TopicPartition, History>>>);
+pub(super) struct Ages(BySide<BTreeMap<String, VecMap<TopicPartition, History>>>);
 
 #[derive(Default)]
 struct History {
@@ -41,11 +42,11 @@ impl Ages {
             // A group without positions could not be read, and only gets older.
             if !group.positions.is_empty() {
                 let mut earlier = std::mem::take(&mut histories);
-                for position in &group.positions {
-                    let mut history = earlier.remove(&position.source).unwrap_or_default();
+                histories.extend(group.positions.iter().map(|position| {
+                    let mut history = earlier.get_mut(&position.source).map(std::mem::take).unwrap_or_default();
                     history.update(position, read_at);
-                    histories.insert(position.source.clone(), history);
-                }
+                    (position.source.clone(), history)
+                }));
             }
             // `None` is the lowest value, so one unknown partition makes the group unknown.
             if let Some((time, _)) = histories.values().map(|history| history.reached).min().flatten() {
@@ -72,6 +73,7 @@ impl History {
             if let Some((_, time)) = newest {
                 self.reached = Some((time, at_target));
             }
+            self.samples.shrink_to_fit();
         }
     }
 

@@ -20,6 +20,7 @@ use common::offsets::NextOffset;
 use common::reason::Side;
 use kafka_core::client::admin::GroupType;
 use kafka_core::client::offsets::GroupOffset;
+use model::vec_map::VecMap;
 
 use super::activity::{Activity, QUIET_MAX, QUIET_MIN};
 use super::deletions::Deletions;
@@ -30,7 +31,7 @@ const DISCOVERY_TIME: Duration = Duration::from_secs(45);
 
 /// Committed offsets of one cluster, by group.
 pub type OffsetsByGroup = BTreeMap<String, BTreeMap<TopicPartition, i64>>;
-pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
+pub(super) type Offsets = VecMap<TopicPartition, GroupOffset>;
 
 /// The groups of a route's last sync.
 #[derive(Debug, Default)]
@@ -109,7 +110,7 @@ impl Memory {
             let Some(offset) = offsets.remove(source) else { continue };
             let at_home =
                 GroupOffset { next_offset: NextOffset(offset), leader_epoch: None, metadata: metadata.clone() };
-            synced.at_home.entry(source.clone()).or_insert(at_home);
+            synced.at_home.get_or_insert(source.clone(), at_home);
         }
     }
 }
@@ -192,7 +193,7 @@ impl SyncedOffsets {
         if current.leader_epoch.is_some() && current.next_offset.0 > first_copy {
             let first =
                 GroupOffset { next_offset: NextOffset(first_copy), leader_epoch: None, metadata: String::new() };
-            self.at_standby.entry(partition.clone()).or_insert(first);
+            self.at_standby.get_or_insert(partition.clone(), first);
         }
     }
 

@@ -3,7 +3,7 @@
 //! A group's *home* is the cluster where its consumers belong, and the other one is its *standby*.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Bound, Range};
 use std::time::{Duration, Instant};
 
 use common::by_side::BySide;
@@ -130,6 +130,18 @@ impl<'a> Lists<'a> {
     }
 }
 
+/// Both are sorted, so it takes one pass.
+fn without<'a, 'b>(
+    groups: impl Iterator<Item = &'a ListedGroup>,
+    names: impl Iterator<Item = &'b String>,
+) -> impl Iterator<Item = &'a ListedGroup> {
+    let mut names = names.peekable();
+    groups.filter(move |group| {
+        while names.next_if(|name| **name < group.name).is_some() {}
+        names.next_if(|name| **name == group.name).is_none()
+    })
+}
+
 fn prefix_range(sorted: &[ListedGroup], prefix: &str) -> Range<usize> {
     let start = sorted.partition_point(|group| group.name.as_str() < prefix);
     start..start + sorted[start..].partition_point(|group| group.name.starts_with(prefix))
@@ -183,7 +195,6 @@ impl GroupReader {
         memory: &mut Memory,
         now: Instant,
     ) -> Result<Vec<Group>, Error> {
-        let mut types = self.select(view, lists, memory)?;
         let last = self
             .unrelated
             .take()
@@ -193,7 +204,7 @@ impl GroupReader {
             topics: view.topics.keys().cloned().collect(),
             since: now,
         });
-        types.retain(|name, _| !unrelated.groups.contains(name));
+        let types = self.select(view, lists, memory, &unrelated.groups)?;
         let mut names = Vec::from_iter(&types);
         let mut at_source = self.read_offsets(clusters, Side::Source, &names)?;
         names.retain(|&(name, _)| {
@@ -204,7 +215,7 @@ impl GroupReader {
             self.selects(name) && (is_at_source || may_be_at_target)
         });
         let mut at_target = self.read_offsets(clusters, Side::Target, &names)?;
-        let mut groups = Vec::new();
+        let mut groups = Vec::with_capacity(names.len());
         for (name, group_type) in &types {
             let home = if self.selects(name) { view.home(name) } else { Side::Source };
             let mut responses = BySide { source: at_source.remove(name), target: at_target.remove(name) };
@@ -246,6 +257,10 @@ impl GroupReader {
         }
         // The limits in a shared topic and the homes in a rolling switch need each first commit at once.
         if view.unnamed.is_some() && view.shared.is_empty() && !view.is_rolling {
+            for side in Side::BOTH {
+                self.requested[side].retain(|name| !unrelated.groups.contains(name));
+                self.requested[side].shrink_to_fit();
+            }
             self.unrelated = Some(unrelated);
         }
         Ok(groups)
@@ -257,13 +272,19 @@ impl GroupReader {
         view: &GroupsView,
         lists: &Lists<'_>,
         memory: &Memory,
+        unrelated: &BTreeSet<String>,
     ) -> Result<BTreeMap<String, GroupType>, Error> {
         let compile = |filter| NameMatcher::new(filter).map_err(|error| Error::new(ErrorKind::Config, error));
         self.own_matcher = view.filter.as_ref().map(compile).transpose()?;
         self.other_matchers = view.other_filters.iter().map(compile).collect::<Result<_, _>>()?;
         let consumer = GroupType::Consumer;
         let prefixes = || self.own_matcher.iter().chain(&self.other_matchers).flat_map(NameMatcher::prefixes);
-        let listed = |side: Side| prefixes().flat_map(move |prefix| lists.starting_with(side, prefix));
+        let listed = |side: Side| {
+            prefixes().flat_map(move |prefix| {
+                let from = (Bound::Included(prefix.as_str()), Bound::Unbounded);
+                without(lists.starting_with(side, prefix), unrelated.range::<str, _>(from))
+            })
+        };
         let at_target = listed(Side::Target).filter(|group| group.group_type == consumer);
         let mut types = BTreeMap::from_iter(at_target.map(|group| (&group.name, &consumer)));
         types.extend(memory.groups.iter().map(|(name, group)| (name, &group.group_type)));
@@ -273,6 +294,7 @@ impl GroupReader {
         let import_prefixes = Side::BOTH.map(|side| format!("mm2.{}-", view.cluster(side)));
         types.retain(|name, _| {
             !name.starts_with(ROUTE_GROUP_PREFIX)
+                && !unrelated.contains(*name)
                 && !view.group_ids.contains(*name)
                 && !import_prefixes.iter().any(|prefix| name.starts_with(prefix))
                 && self.own_matcher.iter().chain(&self.other_matchers).any(|matcher| matcher.selects(name) != Ok(false))
@@ -400,6 +422,7 @@ impl Group {
             });
         }
         status.positions.sort_by(|one, other| one.source.cmp(&other.source));
+        status.positions.shrink_to_fit();
         // A group that nobody has named belongs to a route only by its topics.
         let is_of_route = !view.has_unnamed_groups || !status.positions.is_empty();
         status.lacks_offsets =
@@ -461,14 +484,15 @@ impl Group {
     ) -> Result<StandbyOffsets, Error> {
         let targets = BTreeSet::from_iter(self.status.positions.iter().map(|position| &position.target));
         let can_have_extra = self.status.group_type == GroupType::Consumer;
-        let mut offsets = StandbyOffsets::default();
-        for (partition, offset) in all.offsets.iter().cloned() {
-            if targets.contains(&partition) {
-                offsets.known.insert(partition, offset);
-            } else if can_have_extra && view.is_plain(self.standby_side(), &partition) {
-                offsets.extra.insert(partition, offset);
-            }
-        }
+        let (known, others): (Vec<_>, Vec<_>) =
+            all.offsets.iter().partition(|(partition, _)| targets.contains(partition));
+        let extra =
+            others.into_iter().filter(|(partition, _)| can_have_extra && view.is_plain(self.standby_side(), partition));
+        let mut offsets = StandbyOffsets {
+            known: known.into_iter().cloned().collect(),
+            extra: extra.cloned().collect(),
+            unknown: BTreeMap::new(),
+        };
         let unknown = Vec::from_iter(all.unknown.iter().filter(|partition| targets.contains(*partition)).cloned());
         for (partition, end) in unknown.iter().zip(cluster.ends(&unknown)?) {
             offsets.unknown.insert(partition.clone(), end?);

@@ -164,7 +164,8 @@ impl Syncer {
                 refused = self.reader.why_hidden(clusters.source, &lists, now)?.map(|error| (error, Vec::new()));
             }
         }
-        let (groups, unlisted): (Vec<_>, Vec<_>) = statuses.into_iter().partition(GroupStatus::is_listed);
+        let unlisted = Vec::from_iter(statuses.extract_if(.., |status| !status.is_listed()));
+        let groups = statuses;
         let target = clusters.target;
         if view.filter.is_some() {
             let is_selected = |name: &str| {
@@ -254,7 +255,7 @@ impl Syncer {
         for (name, gone) in std::mem::take(&mut memory.groups) {
             self.recreated.record_orphaned(&name, gone.synced.at_standby);
         }
-        let mut statuses = Vec::new();
+        let mut statuses = Vec::with_capacity(groups.len());
         for group in groups {
             memory.groups.insert(group.status.name.clone(), group.memory);
             if group.is_synced_by_route {

@@ -68,7 +68,7 @@ impl Writer<'_> {
         let outdated = groups.iter_mut().map(|group| &mut **group);
         let outdated = outdated.filter(|group| group.standby.is_some() && may_change(group));
         reread_standby(self.view, self.cluster(self.standby), self.standby, outdated.collect())?;
-        let mut planned = Vec::new();
+        let mut planned = Vec::with_capacity(groups.len());
         let none = Offsets::new();
         for group in groups {
             if group.status.is_shared() {

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::{TopicName, TopicPartition};
 use kafka_core::client::acl::Acl;
 
+use crate::vec_map::VecMap;
+
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Synced {
     /// Source topics by their baseline: thousands of topics have a few. A topic is in at most one set; no set is empty.
@@ -24,7 +26,7 @@ pub struct Synced {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Translations {
     /// By target topic and partition. A partition in which the group has no offset at the source has 0, or is absent.
-    pub offsets: BTreeMap<TopicName, Vec<i64>>,
+    pub offsets: VecMap<TopicName, Vec<i64>>,
     /// Whether somebody else was using the group at the target.
     pub is_in_use: bool,
 }
@@ -36,7 +38,7 @@ impl Translations {
     }
 
     pub fn set(&mut self, partition: &TopicPartition, offset: i64) {
-        let offsets = self.offsets.entry(partition.topic.clone()).or_default();
+        let offsets = self.offsets.get_or_insert(partition.topic.clone(), Vec::new());
         let index = partition.partition.0 as usize;
         offsets.resize(offsets.len().max(index + 1), 0);
         offsets[index] = offset;

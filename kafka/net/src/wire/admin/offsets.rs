@@ -106,10 +106,17 @@ impl OffsetStore for WireOffsets {
 pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Vec<Result<GroupOffsets, Error>> {
     let fetches: Vec<_> =
         groups.iter().map(|group| OffsetFetch { group, partitions: None, requires_stable: false }).collect();
-    let offsets = |fetched: Vec<FetchedOffset>| {
+    // The offsets of all groups share one copy of each name.
+    let mut names = BTreeSet::<TopicName>::new();
+    let mut offsets = |fetched: Vec<FetchedOffset>| {
         let mut offsets = Vec::with_capacity(fetched.len());
         for FetchedOffset { topic, index, offset, .. } in fetched {
-            offsets.extend(topic_partition(&topic, index).zip(offset?));
+            let Some((mut partition, offset)) = topic_partition(&topic, index).zip(offset?) else { continue };
+            match names.get(&partition.topic) {
+                Some(name) => partition.topic = name.clone(),
+                None => _ = names.insert(partition.topic.clone()),
+            }
+            offsets.push((partition, offset));
         }
         Ok(offsets)
     };

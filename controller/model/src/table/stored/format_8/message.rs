@@ -19,6 +19,7 @@ use crate::table::stored::in_text::InText;
 use crate::table::types::format::Unreadable;
 use crate::table::types::request_id::RequestId;
 use crate::table::types::synced::{ConfigBaseline, Translations};
+use crate::vec_map::VecMap;
 
 /// A type with a stored form.
 pub trait Stored<M>: Sized {
@@ -281,7 +282,7 @@ maps! {
     BTreeMap<Partition, Vec<i64>> as PartitionProducers { partition, producers },
     BTreeMap<String, HomeCause> as GroupAtTarget { group, cause },
     BTreeMap<String, Translations> as GroupTranslations { group, translations },
-    BTreeMap<TopicName, Vec<i64>> as TopicTranslations { topic, offsets },
+    VecMap<TopicName, Vec<i64>> as TopicTranslations { topic, offsets },
 }
 
 impl Stored<Vec<m::Property>> for ClientProperties {
