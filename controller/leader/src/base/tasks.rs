@@ -27,6 +27,8 @@ impl Tasks {
     /// that its work is done.
     pub fn spawn(&mut self, task: impl Future<Output = Option<End>> + Send + 'static) {
         let cancelled = self.cancellation.clone();
+        // Each enclosing future would have room for it again, and there are several tasks for each route.
+        let task = Box::pin(task);
         self.running.spawn(async move { cancelled.run_until_cancelled_owned(task).await.flatten() });
     }
 

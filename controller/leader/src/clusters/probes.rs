@@ -269,6 +269,32 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn concurrent_switches_share_a_client_and_their_requests_about_a_cluster() {
+        let cluster = ClusterConfig { name: ClusterName::new("c").unwrap(), properties: ClientProperties::default() };
+        let probes = Probes::new(Arc::new(FakeClients::new([(cluster.name.clone(), FakeCluster::new("c"))])));
+        let switches = Vec::from_iter((0..1_000).map(|_| probes.with_recent_clients()));
+        assert!(Arc::ptr_eq(&switches[0].admins, &switches[1].admins));
+
+        let requests = Arc::new(Mutex::new(0));
+        let send = async |probes: &Probes| {
+            let requests = requests.clone();
+            let request = move |admin: &dyn ClusterAdmin| {
+                *requests.lock() += 1;
+                admin.cluster_id()
+            };
+            assert_eq!(*probes.send_coalesced(cluster.clone(), (), TIMEOUT, request).await.unwrap(), Some("c".to_owned()));
+        };
+        futures_util::future::join_all(switches.iter().map(send)).await;
+        let count = *requests.lock();
+        assert!(count < 100, "{count} requests");
+        send(&switches[0]).await;
+        assert_eq!(*requests.lock(), count + 1, "a later call gets no earlier response");
+
+        drop(switches);
+        assert!(probes.with_recent_clients().admins.lock().is_empty(), "the clients end with their requests");
+    }
+
+    #[tokio::test]
     async fn a_client_serves_one_request_and_one_configuration() {
         let cluster = ClusterConfig { name: ClusterName::new("c").unwrap(), properties: ClientProperties::default() };
         let probes = Probes::new(Arc::new(FakeClients::new([(cluster.name.clone(), FakeCluster::new("c"))])));

@@ -217,7 +217,7 @@ impl<T: RouteTask> Driver<T> {
             let started_at = Instant::now();
             let is_last_attempt = self.removed.is_cancelled();
             let mut task = None;
-            let error = match catch_panic(self.run_rounds(&mut task)).await.unwrap_or_else(Stop::Failed) {
+            let error = match catch_panic(Box::pin(self.run_rounds(&mut task))).await.unwrap_or_else(Stop::Failed) {
                 Stop::Done => return None,
                 Stop::Leadership(end) => return Some(end),
                 Stop::Failed(error) => error,

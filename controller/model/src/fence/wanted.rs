@@ -68,7 +68,7 @@ impl Wanted {
     fn add_standby(&mut self, state: &State, route: &RouteName, active: &BTreeSet<&TopicName>) {
         let row = &state.routes()[route];
         let was_active = handed_over(state, &row.settings);
-        let follows_switch = opposite_routes(state, &row.settings).any(|(_, other)| other.is_switched());
+        let follows_switch = Opposite::of(state, &row.settings).has_switched_route;
         for (name, topic) in state.switchable_topics(route) {
             if topic.may_join_rolling || state.rolling_role(route, name).is_some() {
                 continue;
@@ -105,18 +105,32 @@ impl Wanted {
 /// Tells for a source topic and its target, in a route with these settings, whether a switch has moved the applications
 /// from the target to the source.
 pub fn handed_over(state: &State, settings: &RouteSettings) -> impl Fn(&TopicName, &TopicName) -> bool {
-    let opposite = Vec::from_iter(opposite_routes(state, settings));
-    move |source, target| {
-        opposite.iter().any(|(other, row)| {
-            let theirs = state.topics().get(&((*other).clone(), target.clone()));
-            theirs.is_some_and(|theirs| theirs.target == *source && has_moved(row, theirs))
-        })
-    }
+    let opposite = Opposite::of(state, settings);
+    move |source, target| opposite.moved.contains(&(target.clone(), source.clone()))
 }
 
-fn opposite_routes<'a>(state: &'a State, ours: &RouteSettings) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
-    let routes = state.routes().iter();
-    routes.filter(|(_, other)| other.settings.source == ours.target && other.settings.target == ours.source)
+/// What switches have done to the routes in the opposite direction. All routes with the same two clusters share it.
+#[derive(Default)]
+struct Opposite {
+    has_switched_route: bool,
+    /// Their source and target topics whose applications have moved.
+    moved: BTreeSet<(TopicName, TopicName)>,
+}
+
+impl Opposite {
+    fn of(state: &State, ours: &RouteSettings) -> Arc<Self> {
+        state.derived((ours.source.clone(), ours.target.clone()), || {
+            let mut opposite = Self::default();
+            for (name, route) in state.routes() {
+                if route.settings.source == ours.target && route.settings.target == ours.source {
+                    opposite.has_switched_route |= route.is_switched();
+                    let moved = state.topics_of(name).filter(|(_, topic)| has_moved(route, topic));
+                    opposite.moved.extend(moved.map(|(source, topic)| (source.clone(), topic.target.clone())));
+                }
+            }
+            opposite
+        })
+    }
 }
 
 /// The principals with which the fleet authenticates at a cluster, as far as its properties and its routes show them.

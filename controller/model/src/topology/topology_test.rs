@@ -21,6 +21,32 @@ fn shared_topics_are_found_across_renames_and_cluster_names() {
 }
 
 #[test]
+fn a_query_compares_only_the_routes_that_have_its_topic_or_many_topics() {
+    let mut table = Table::copying(&[]);
+    for number in 0..50 {
+        table.add(&format!("ab{number}"), Offsets::Translated);
+        table.copy(&format!("ab{number}"), &format!("t{number}"), &format!("t{number}"));
+    }
+    let near = |table: &Table| Vec::from_iter(index::routes_near(table.state(), &name("ab7")).iter().map(ToString::to_string));
+    let writers = |table: &Table, route: &str| {
+        let links = table.topology().links(&name(route), Relation::WritesTarget);
+        Vec::from_iter(links.iter().map(|link| link.other.route.to_string()))
+    };
+    assert_eq!(near(&table), ["ab7"]);
+
+    table.add("cb", Offsets::Translated);
+    table.copy("cb", "renamed", "t7");
+    assert_eq!(near(&table), ["ab7", "cb"], "a command ends the index");
+
+    for number in 0..index::TOPICS_MAX {
+        table.copy("cb", &format!("u{number}"), &format!("u{number}"));
+    }
+    assert_eq!(near(&table), ["ab7", "cb"]);
+    assert_eq!((writers(&table, "ab7"), writers(&table, "cb")), (vec!["cb".to_owned()], vec!["ab7".to_owned()]));
+    assert!(writers(&table, "ab8").is_empty());
+}
+
+#[test]
 fn a_topic_with_identical_offsets_gets_no_second_writer() {
     use Offsets::{Identical, Translated};
     for (first, second, waits) in [

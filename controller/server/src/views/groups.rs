@@ -69,9 +69,9 @@ fn lists<'a>(
     wanted: Option<&'a RouteName>,
     is_for_switch: bool,
 ) -> Vec<List<'a>> {
-    let is_forward_route = |route| state.routes()[route].rolling.is_some() && state.rolling_partner(route) == wanted;
+    let forward_route = wanted.and_then(|wanted| state.rolling_of(wanted)).map(|(forward, _)| forward);
     let is_listed = |route: &&'a RouteName| {
-        wanted.is_none_or(|wanted| wanted == *route) || is_for_switch && is_forward_route(*route)
+        wanted.is_none_or(|wanted| wanted == *route) || is_for_switch && forward_route == Some(*route)
     };
     let list = |route| List {
         route: wanted.unwrap_or(route),

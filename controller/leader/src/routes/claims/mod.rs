@@ -240,7 +240,7 @@ impl Seen {
 
 fn error_condition(state: &State, route: &RouteName, error: &Error) -> Option<Condition> {
     let source = &state.routes().get(route)?.settings.source;
-    let unclaimed = state.partitions().iter().filter(|(id, row)| id.route == *route && row.owes_claim());
+    let unclaimed = state.partitions_of_route(route).filter(|(_, row)| row.owes_claim());
     let count = unclaimed.filter(|(_, row)| row.leader_claim.is_some()).count();
     let detail = format!(
         "{} worker and cannot be claimed, so a worker without connection may still copy there: {error}",

@@ -3,6 +3,7 @@
 //! `group move`, the findings and the switch all use this, so none advises what the command would refuse.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use common::command;
 use common::ids::{ClusterName, RouteName, TopicName};
@@ -22,6 +23,12 @@ pub struct Homes<'a> {
     syncs: &'a Syncs,
     pub name: &'a RouteName,
     pub route: &'a Route,
+    /// Found only when needed: the conditions of most routes do without them.
+    others: OnceLock<OtherRoutes<'a>>,
+}
+
+#[derive(Default)]
+struct OtherRoutes<'a> {
     /// The active routes between its two clusters, in either direction.
     between: Vec<(&'a RouteName, &'a Route)>,
     /// The routes that sync groups between one of those and a third cluster.
@@ -32,20 +39,23 @@ impl<'a> Homes<'a> {
     /// `None` for an unknown route.
     pub fn of(state: &'a State, syncs: &'a Syncs, name: &RouteName) -> Option<Self> {
         let (name, route) = state.routes().get_key_value(name)?;
-        let mut homes = Self { state, syncs, name, route, between: Vec::new(), neighbours: Vec::new() };
-        for (name, other) in state.routes() {
-            if !other.is_in_service() {
-                continue;
+        Some(Self { state, syncs, name, route, others: OnceLock::new() })
+    }
+
+    fn others(&self) -> &OtherRoutes<'a> {
+        self.others.get_or_init(|| {
+            let mut others = OtherRoutes::default();
+            for (name, other) in self.state.routes().iter().filter(|(_, other)| other.is_in_service()) {
+                let shares_source = self.route.uses(&other.settings.source);
+                let shares_target = self.route.uses(&other.settings.target);
+                if shares_source && shares_target {
+                    others.between.push((name, other));
+                } else if (shares_source || shares_target) && other.settings.groups.is_some() {
+                    others.neighbours.push((name, other));
+                }
             }
-            let shares_source = route.uses(&other.settings.source);
-            let shares_target = route.uses(&other.settings.target);
-            if shares_source && shares_target {
-                homes.between.push((name, other));
-            } else if (shares_source || shares_target) && other.settings.groups.is_some() {
-                homes.neighbours.push((name, other));
-            }
-        }
-        Some(homes)
+            others
+        })
     }
 
     pub fn cluster(&self, side: Side) -> &'a ClusterName {
@@ -62,7 +72,7 @@ impl<'a> Homes<'a> {
 
     /// The active routes between the two clusters.
     pub fn routes(&self) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
-        self.between.iter().copied()
+        self.others().between.iter().copied()
     }
 
     /// A group as of the last sync of each route between the two clusters.
@@ -83,7 +93,7 @@ impl<'a> Homes<'a> {
 
     /// The routes between the two clusters whose `--groups` match.
     pub fn selecting(&self, group: &str) -> Vec<(&'a RouteName, &'a Route)> {
-        self.between.iter().copied().filter(|(_, route)| selects(route, group)).collect()
+        self.others().between.iter().copied().filter(|(_, route)| selects(route, group)).collect()
     }
 
     /// This route, or the one that has taken over from it.
@@ -103,7 +113,7 @@ impl<'a> Homes<'a> {
 
     /// Why one of the routes between the two clusters cannot move a group there.
     pub fn refusal_to(&self, group: &str, to: &ClusterName) -> Option<String> {
-        let mut leaving = self.between.iter().filter(|(_, route)| home_of(route, group) != to);
+        let mut leaving = self.others().between.iter().filter(|(_, route)| home_of(route, group) != to);
         leaving.find_map(|(name, route)| self.refusal_in(route, self.status(name, group)?))
     }
 
@@ -153,7 +163,7 @@ impl<'a> Homes<'a> {
     /// A route from a third cluster that may turn out to commit for the group.
     pub fn unread_neighbour(&self, group: &str) -> Option<&'a RouteName> {
         let is_unread = |name: &RouteName| self.syncs.get(name).is_none_or(|sync| sync.started_at.is_none());
-        let mut inbound = self.neighbours.iter().filter(|(_, other)| self.route.uses(&other.settings.target));
+        let mut inbound = self.others().neighbours.iter().filter(|(_, other)| self.route.uses(&other.settings.target));
         inbound.find(|(name, other)| is_unread(name) && selects(other, group)).map(|(name, _)| *name)
     }
 
@@ -222,7 +232,7 @@ impl<'a> Homes<'a> {
             );
         }
         if let Some((other, route)) =
-            self.neighbours.iter().find(|(other, route)| self.commits_here(other, route, name))
+            self.others().neighbours.iter().find(|(other, route)| self.commits_here(other, route, name))
         {
             let home = home_of(route, name);
             return Some(format!(

@@ -139,7 +139,7 @@ impl RouteTask for StrandedTask {
             tokio::select! {
                 biased;
                 () = sleep_until(check_at), if self.recovering.is_some() => {
-                    if self.confirm_recovery().await == Ok(true) {
+                    if Box::pin(self.confirm_recovery()).await == Ok(true) {
                         return;
                     }
                     check_at = Instant::now() + RECOVERY_CHECK_INTERVAL;

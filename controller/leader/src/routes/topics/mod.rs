@@ -82,6 +82,11 @@ impl LeaderHandle {
         self.results::<TopicsTask>().all()
     }
 
+    /// The same for one route.
+    pub(crate) fn topic_notes_of(&self, route: &RouteName) -> Notes {
+        self.results::<TopicsTask>().of(route)
+    }
+
     /// The current error of each route in the inspection of its topics.
     pub fn topic_errors(&self) -> BTreeMap<RouteName, Error> {
         self.shared::<Shared>().errors.all()

@@ -65,7 +65,7 @@ pub(crate) struct FirstInspection {
     pub is_fresh: bool,
     /// The greatest stored epoch.
     pub epoch: Epoch,
-    /// The topics of the source with their number of partitions.
+    /// The topics of the source with their number of partitions. Empty once the route has discovered its topics.
     pub partitions: Arc<BTreeMap<TopicName, u32>>,
     /// The ends of the partitions, if the route starts at the latest records. Records after the first inspection are copied, however
     /// long it takes until a partition is claimed.
@@ -127,6 +127,9 @@ impl Observer {
 
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+        if let Some(first) = self.first.as_mut().filter(|_| view.has_discovered_topics) {
+            first.partitions = Arc::default();
+        }
         let mut group = source.group(&view.settings.group);
         if !view.has_discovered_topics && self.first.is_none() {
             let all = match group.read_all() {

@@ -65,8 +65,12 @@ impl State {
 
     /// The internal route that is copying stranded records of a route. There is at most one.
     pub fn recovery_of(&self, route: &RouteName) -> Option<(&RouteName, &Route)> {
+        struct Recoveries(Vec<RouteName>);
+        let is_recovery = |(_, other): &(&RouteName, &Route)| other.recovers.is_some() && !other.leaving;
+        let all = self
+            .derived((), || Recoveries(self.routes.iter().filter(is_recovery).map(|(name, _)| name.clone()).collect()));
         let recovers = |other: &Route| other.recovers.as_ref().is_some_and(|recovers| recovers.route == *route);
-        self.routes.iter().find(|(_, other)| !other.leaving && recovers(other))
+        all.0.iter().filter_map(|name| self.routes.get_key_value(name)).find(|(_, other)| recovers(other))
     }
 
     /// The account from which a recovery copies a topic. `None` for other routes.

@@ -63,7 +63,7 @@ impl GapCheck {
             Some((topic, intent))
         };
         let topics = topics.into_iter().map(with_intent).collect::<Option<_>>()?;
-        let mut standing = handle.topic_notes().remove(route).unwrap_or_default().conditions;
+        let mut standing = handle.topic_notes_of(route).conditions;
         let known_to_lose =
             standing.iter().filter(|one| is_loss(one)).flat_map(|one| one.scope.topics.clone()).collect();
         let held = standing.iter().filter(|one| one.code == Code::LimitNotFollowed);
