@@ -22,3 +22,4 @@ pub use args::FleetArgs;
 pub use attempt::Admin;
 pub use fleet::{Fleet, given_or_only_route, lasting_routes, leader_address, routes, status, topics};
 pub use leading_flags::behind_the_noun;
+pub use retry::IN_FLIGHT_MAX;

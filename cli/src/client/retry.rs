@@ -29,7 +29,7 @@ const ATTEMPT_MIN: Duration = Duration::from_millis(1_500);
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Each request has a connection, and a process can often open only 1,024 files. A switch sends one for each route.
-const IN_FLIGHT_MAX: usize = 512;
+pub const IN_FLIGHT_MAX: usize = 512;
 
 pub struct Client {
     access: Access,

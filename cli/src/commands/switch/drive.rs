@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use common::lag::Lag;
 use common::plural::counted;
 use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use proto::v1::AdvanceSwitchReply;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::sleep;
@@ -16,7 +17,7 @@ use super::POLL_INTERVAL;
 use super::report::Report;
 use super::route_switch::{Cause, RouteSwitch};
 use super::select::Selected;
-use crate::client::Fleet;
+use crate::client::{Fleet, IN_FLIGHT_MAX};
 use crate::daemon::signals::{Signals, unless_signal};
 use crate::output::estimate::Estimate;
 use crate::output::fit::{Part, Rank};
@@ -25,16 +26,17 @@ use crate::output::live::Progress;
 
 /// A signal leaves each switch as it is, because its last step may have taken effect. The report says how to go on.
 pub async fn run(fleet: &Fleet, selected: Vec<Selected>, wait: Duration, signals: &mut Signals) -> Vec<Report> {
-    let pauses_together = selected.len() > 1 && selected.iter().all(|selected| !selected.plan.is_failover());
+    let is_failover = selected.iter().any(|selected| selected.plan.is_failover());
     let mut switches = Vec::from_iter(selected.into_iter().map(|selected| RouteSwitch::new(fleet, selected, wait)));
-    if let Err(signal) = unless_signal(end_all(&mut switches, pauses_together), signals).await {
+    if let Err(signal) = unless_signal(end_all(&mut switches, is_failover), signals).await {
         open(&mut switches).into_iter().for_each(|switch| switch.interrupt(&signal));
     }
     switches.into_iter().map(RouteSwitch::into_report).collect()
 }
 
-/// While `keep_draining` is set, the leader pauses no route.
-async fn end_all(switches: &mut [RouteSwitch<'_>], mut keep_draining: bool) {
+async fn end_all(switches: &mut [RouteSwitch<'_>], is_failover: bool) {
+    // While it is set, the leader pauses no route.
+    let mut keep_draining = switches.len() > 1 && !is_failover;
     join_all(switches.iter_mut().map(RouteSwitch::start)).await;
     let mut estimate = Estimate::default();
     let mut progress = Progress::start();
@@ -45,7 +47,11 @@ async fn end_all(switches: &mut [RouteSwitch<'_>], mut keep_draining: bool) {
             join_all(open.iter_mut().map(|switch| switch.give_up(Cause::OtherRoute))).await;
             continue;
         }
-        join_all(open.iter_mut().map(|switch| switch.advance(keep_draining))).await;
+        if is_failover {
+            stream::iter(&mut open).for_each_concurrent(IN_FLIGHT_MAX, |switch| advance_until_waiting(switch)).await;
+        } else {
+            join_all(open.iter_mut().map(|switch| switch.advance(keep_draining))).await;
+        }
         let waiting: Option<Vec<_>> = open.iter().map(|switch| switch.waiting_reply()).collect();
         if keep_draining && open.iter().all(|switch| switch.is_ready()) {
             keep_draining = false;
@@ -56,6 +62,15 @@ async fn end_all(switches: &mut [RouteSwitch<'_>], mut keep_draining: bool) {
             let quiet_left = quiet_left_ms(&replies).map_or(POLL_INTERVAL, Duration::from_millis);
             sleep(quiet_left.min(POLL_INTERVAL)).await;
         }
+    }
+}
+
+/// The checks of a step count only for some seconds. If the next step waited for those of 1,000 other routes, it could have
+/// to repeat them without end.
+async fn advance_until_waiting(switch: &mut RouteSwitch<'_>) {
+    switch.advance(false).await;
+    while switch.is_open() && switch.waiting_reply().is_none() {
+        switch.advance(false).await;
     }
 }
 

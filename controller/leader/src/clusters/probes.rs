@@ -282,7 +282,10 @@ mod tests {
                 *requests.lock() += 1;
                 admin.cluster_id()
             };
-            assert_eq!(*probes.send_coalesced(cluster.clone(), (), TIMEOUT, request).await.unwrap(), Some("c".to_owned()));
+            assert_eq!(
+                *probes.send_coalesced(cluster.clone(), (), TIMEOUT, request).await.unwrap(),
+                Some("c".to_owned())
+            );
         };
         futures_util::future::join_all(switches.iter().map(send)).await;
         let count = *requests.lock();

@@ -27,7 +27,8 @@ fn a_query_compares_only_the_routes_that_have_its_topic_or_many_topics() {
         table.add(&format!("ab{number}"), Offsets::Translated);
         table.copy(&format!("ab{number}"), &format!("t{number}"), &format!("t{number}"));
     }
-    let near = |table: &Table| Vec::from_iter(index::routes_near(table.state(), &name("ab7")).iter().map(ToString::to_string));
+    let near =
+        |table: &Table| Vec::from_iter(index::routes_near(table.state(), &name("ab7")).iter().map(ToString::to_string));
     let writers = |table: &Table, route: &str| {
         let links = table.topology().links(&name(route), Relation::WritesTarget);
         Vec::from_iter(links.iter().map(|link| link.other.route.to_string()))
