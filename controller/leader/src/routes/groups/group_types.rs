@@ -41,8 +41,10 @@ pub(super) fn read(
         results.insert(name, offsets.map(|offsets| CommittedOffsets { offsets, ..CommittedOffsets::default() }));
     }
     let share_groups = names_of(GroupType::Share);
-    for (name, offsets) in share_groups.iter().zip(cluster.admin().start_offsets(&share_groups)?) {
-        results.insert(name, offsets.map(|offsets| share_group_offsets(offsets, side)));
+    if !share_groups.is_empty() {
+        for (name, offsets) in share_groups.iter().zip(cluster.admin().start_offsets(&share_groups)?) {
+            results.insert(name, offsets.map(|offsets| share_group_offsets(offsets, side)));
+        }
     }
     Ok(groups
         .iter()

@@ -24,7 +24,6 @@ use super::status::{GroupState, Position, RereadReason};
 use super::view::GroupsView;
 use crate::clusters::Cluster;
 
-#[derive(Default)]
 pub(super) struct Requests {
     pub all: Vec<Request>,
     /// The indexes of the group and of the position, for each request. An offset that is taken along has no position.
@@ -42,7 +41,8 @@ impl Requests {
         requested: &RouteMoves,
         groups: &mut [Group],
     ) -> Result<Self, Error> {
-        let mut requests = Self::default();
+        let positions = groups.iter().map(|group| group.status.positions.len()).sum();
+        let mut requests = Self { all: Vec::with_capacity(positions), owners: Vec::with_capacity(positions) };
         for standby in Side::BOTH {
             let ends = read_ends(clusters[standby], standby, requested, groups)?;
             for (index, group) in groups.iter_mut().enumerate().filter(|(_, group)| group.standby_side() == standby) {

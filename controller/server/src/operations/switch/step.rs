@@ -141,6 +141,8 @@ impl Execution<'_> {
         let paused = SwitchPlan { topics: self.switch.partial_pause().unwrap_or(&plan.topics).clone(), ..plan.clone() };
         let mut observed = Observation::of(&progress::read(self.server, route).await?, &paused);
         if let Some(result) = self.work.machine.refresh(stage, plan, &observed, Instant::now().into_std()) {
+            // With many groups, it is large.
+            drop(observed);
             // The progress shows whether the result has arrived.
             let _ = timeout(REFRESH_TIMEOUT, refresh(&self.leading.handle, route, result)).await;
             observed = Observation::of(&progress::read(self.server, route).await?, &paused);
