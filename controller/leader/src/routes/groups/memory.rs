@@ -249,7 +249,9 @@ mod tests {
         let offset = |next| GroupOffset { next_offset: NextOffset(next), leader_epoch: None, metadata: String::new() };
         let mut memory = Memory::default();
         let mut group = memory.take("g", Side::Source, Instant::now());
-        group.synced.record(std::slice::from_ref(&position), &[(position.target.clone(), offset(50))].into());
+        group
+            .synced
+            .record(std::slice::from_ref(&position), &Offsets::from_iter([(position.target.clone(), offset(50))]));
         memory.groups.insert("g".to_owned(), group);
         let moved = memory.take("g", Side::Target, Instant::now());
         let authors = [70, 50].map(|next| moved.synced.author(&position.source, &offset(next)));
