@@ -2,41 +2,61 @@
 //!
 //! They are no part of the table: they are not stored, a clone starts without them, and a comparison ignores them.
 
-use std::any::{Any, TypeId};
-use std::collections::BTreeMap;
+use std::any::Any;
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
-
+/// A list whose links and values are each written once. It has a few entries for each pair of clusters.
 #[derive(Debug, Default)]
 pub(crate) struct Derived {
-    by_type: Mutex<BTreeMap<TypeId, Box<dyn Any + Send>>>,
+    first: OnceLock<Box<Entry>>,
     /// While a command changes the rows, no value is kept.
     is_suspended: bool,
 }
 
-type Values<K, T> = BTreeMap<K, Arc<OnceLock<Arc<T>>>>;
+#[derive(Debug)]
+struct Entry {
+    /// A `Keyed`.
+    content: Box<dyn Any + Send + Sync>,
+    next: OnceLock<Box<Entry>>,
+}
+
+type Keyed<K, T> = (K, OnceLock<Arc<T>>);
 
 impl Derived {
     pub fn suspended() -> Self {
-        Self { is_suspended: true, ..Self::default() }
+        Self { first: OnceLock::new(), is_suspended: true }
     }
 
     pub fn get<K, T>(&self, key: K, compute: impl FnOnce() -> T) -> Arc<T>
     where
-        K: Ord + Send + 'static,
+        K: Eq + Clone + Send + Sync + 'static,
         T: Send + Sync + 'static,
     {
         if self.is_suspended {
             return Arc::new(compute());
         }
-        let mut by_type = self.by_type.lock();
-        let values = by_type.entry(TypeId::of::<(K, T)>()).or_insert_with(|| Box::new(Values::<K, T>::new()));
-        let values: &mut Values<K, T> = values.downcast_mut().expect("the key names the type of the values");
-        let value = values.entry(key).or_default().clone();
-        // One value can need another one.
-        drop(by_type);
-        value.get_or_init(|| Arc::new(compute())).clone()
+        let new = || {
+            let content: Keyed<K, T> = (key.clone(), OnceLock::new());
+            Box::new(Entry { content: Box::new(content), next: OnceLock::new() })
+        };
+        let mut link = &self.first;
+        loop {
+            let entry = link.get_or_init(new);
+            match entry.content.downcast_ref::<Keyed<K, T>>() {
+                Some((other, value)) if *other == key => return value.get_or_init(|| Arc::new(compute())).clone(),
+                _ => link = &entry.next,
+            }
+        }
+    }
+}
+
+/// Without recursion, however long the list is.
+impl Drop for Derived {
+    fn drop(&mut self) {
+        let mut next = self.first.take();
+        while let Some(mut entry) = next {
+            next = entry.next.take();
+        }
     }
 }
 

@@ -101,7 +101,7 @@ impl State {
     /// depend on nothing else. The type names the value, so each use has a type of its own.
     pub fn derived<K, T>(&self, key: K, compute: impl FnOnce() -> T) -> Arc<T>
     where
-        K: Ord + Send + 'static,
+        K: Eq + Clone + Send + Sync + 'static,
         T: Send + Sync + 'static,
     {
         self.derived.get(key, compute)
