@@ -12,6 +12,8 @@
 //!   coverage/       what the patterns of a route select
 //!   fence/          which ACLs keep applications from writing to a standby
 //!   switch/         the state machine of a switch; `controller/server` executes its steps
+//!   derived.rs      values that many routes read, computed once between two commands
+//!   vec_map.rs      a map that takes little memory for few entries
 //!   command_log.rs  how the leader proposes commands; `controller/raft` implements it
 //! ```
 
@@ -19,6 +21,7 @@ pub mod audit;
 pub mod command_log;
 pub mod condition;
 pub mod coverage;
+mod derived;
 pub mod fence;
 pub mod name_matcher;
 pub mod pattern_syntax;
@@ -27,3 +30,4 @@ pub mod state_topics;
 pub mod switch;
 pub mod table;
 pub mod topology;
+pub mod vec_map;

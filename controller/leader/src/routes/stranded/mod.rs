@@ -139,13 +139,14 @@ impl RouteTask for StrandedTask {
             tokio::select! {
                 biased;
                 () = sleep_until(check_at), if self.recovering.is_some() => {
-                    if self.confirm_recovery().await == Ok(true) {
+                    if Box::pin(self.confirm_recovery()).await == Ok(true) {
                         return;
                     }
                     check_at = Instant::now() + RECOVERY_CHECK_INTERVAL;
                 }
-                changed = revisions.changed() => if changed.is_err() {
-                    std::future::pending::<()>().await;
+                changed = revisions.changed() => match changed {
+                    Ok(()) => driver::linger(&self.context).await,
+                    Err(_) => std::future::pending().await,
                 },
             }
         }

@@ -56,6 +56,7 @@ pub(crate) mod requests;
 pub mod selection;
 pub mod settings;
 mod streams;
+mod surroundings;
 #[cfg(test)]
 mod synced_test;
 pub mod targets;
@@ -83,12 +84,17 @@ impl LeaderHandle {
         self.results::<TopicsTask>().all()
     }
 
+    /// The same for one route.
+    pub(crate) fn topic_notes_of(&self, route: &RouteName) -> Notes {
+        self.results::<TopicsTask>().of(route)
+    }
+
     /// The current error of each route in the inspection of its topics.
     pub fn topic_errors(&self) -> BTreeMap<RouteName, Error> {
         self.shared::<Shared>().errors.all()
     }
 
-    pub(crate) fn has_topic_error(&self, route: &RouteName) -> bool {
+    pub fn has_topic_error(&self, route: &RouteName) -> bool {
         self.shared::<Shared>().errors.has(route)
     }
 

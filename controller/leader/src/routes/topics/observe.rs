@@ -1,6 +1,7 @@
 //! The first step of an inspection: reads the topics of a route on both clusters, and the offsets in its group. Changes nothing. Blocks.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use common::by_side::BySide;
 use common::identity::CommittedOffset;
@@ -64,8 +65,8 @@ pub(crate) struct FirstInspection {
     pub is_fresh: bool,
     /// The greatest stored epoch.
     pub epoch: Epoch,
-    /// The topics of the source with their number of partitions.
-    pub partitions: BTreeMap<TopicName, u32>,
+    /// The topics of the source with their number of partitions. Empty once the route has discovered its topics.
+    pub partitions: Arc<BTreeMap<TopicName, u32>>,
     /// The ends of the partitions, if the route starts at the latest records. Records after the first inspection are copied, however
     /// long it takes until a partition is claimed.
     pub ends: BTreeMap<TopicPartition, NextOffset>,
@@ -126,6 +127,9 @@ impl Observer {
 
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+        if let Some(first) = self.first.as_mut().filter(|_| view.has_discovered_topics) {
+            first.partitions = Arc::default();
+        }
         let mut group = source.group(&view.settings.group);
         if !view.has_discovered_topics && self.first.is_none() {
             let all = match group.read_all() {
@@ -144,7 +148,12 @@ impl Observer {
                 _ => BTreeMap::new(),
             };
             let epoch = stored.values().map(CommittedOffset::epoch).max().unwrap_or_default();
-            self.first = Some(FirstInspection { is_fresh, epoch, partitions: source.topics()?.clone(), ends });
+            self.first = Some(FirstInspection {
+                is_fresh,
+                epoch,
+                partitions: source.topic_listing()?.partition_counts.clone(),
+                ends,
+            });
             return Ok(stored);
         }
         let read = if partitions.is_empty() { Vec::new() } else { read(&mut group, partitions)? };
