@@ -137,8 +137,11 @@ impl Probes {
         let (probes, config) = (self.clone(), cluster.clone());
         let own =
             self.run(Queue::Brokers(cluster.name.clone()), move || request(&*probes.admin(&config)?).map(Arc::new));
-        let coalesced = self.coalesced.get_or_default::<Coalesced<(ClusterConfig, K), Result<Arc<T>, Error>>>();
-        self.wait_for(coalesced.run((cluster.clone(), key), own), &[cluster], max_wait).await
+        let coalesced =
+            self.coalesced.get_or_default::<Coalesced<(ClusterConfig, Duration, K), Result<Arc<T>, Error>>>();
+        // Only the caller that sends the requests sees their responses, so its timeout decides for all.
+        let key = (cluster.clone(), self.max_wait_for(&cluster, max_wait), key);
+        coalesced.run(key, self.wait_for(own, &[cluster], max_wait)).await
     }
 
     /// The topics of a cluster, with their partition counts.
@@ -213,6 +216,10 @@ impl Probes {
         threads.entry(queue).or_insert_with(|| Arc::new(Semaphore::new(REQUESTS_MAX))).clone()
     }
 
+    fn max_wait_for(&self, cluster: &ClusterConfig, max_wait: Duration) -> Duration {
+        if self.lost.as_ref() == Some(&cluster.name) { max_wait.min(BRIEFLY) } else { max_wait }
+    }
+
     /// Waits as long as one of the clusters keeps responding, unless the first one is lost.
     async fn wait_for<T>(
         &self,
@@ -220,7 +227,7 @@ impl Probes {
         clusters: &[ClusterConfig],
         max_wait: Duration,
     ) -> Result<T, Error> {
-        let max_wait = if self.lost.as_ref() == Some(&clusters[0].name) { max_wait.min(BRIEFLY) } else { max_wait };
+        let max_wait = self.max_wait_for(&clusters[0], max_wait);
         let time_since_response = || {
             let admins = self.admins.lock();
             clusters.iter().filter_map(|cluster| admins.get(cluster)?.time_since_response()).min()

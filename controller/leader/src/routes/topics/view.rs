@@ -193,6 +193,9 @@ impl RouteView {
             && self.moved_groups == other.moved_groups
             && self.topics == other.topics
             && self.other_writers == other.other_writers
+            && self.originals == other.originals
+            && self.synced_before_switch == other.synced_before_switch
+            && self.gets_acls_back == other.gets_acls_back
     }
 
     pub fn clusters(&self) -> BySide<ClusterConfig> {
