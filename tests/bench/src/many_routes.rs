@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Cli, Fleet, items, words};
+use replisome_tests::fleet::{Cli, Fleet, words};
 use replisome_tests::small_routes::{add_idle_routes, fleet_of};
 use replisome_tests::wait;
 
@@ -59,7 +59,7 @@ fn fail_over(fleet: &Fleet, count: usize) -> Figure {
             return Figure::new("failover of all NOT ENDED after", &of, unfinished.output.took.as_secs_f64(), "s");
         }
     };
-    let routes = fleet.json(&["route", "list"]);
-    assert_eq!(items(&routes).iter().filter(|route| route["state"] == "switched").count(), count);
+    let routes = fleet.ok(&["route", "list"]).stdout;
+    assert_eq!(routes.lines().filter(|route| route.contains(" switched ")).count(), count, "{routes}");
     Figure::new("failover of all, with the source lost", &of, output.took.as_secs_f64(), "s")
 }
