@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The ratios are the result, because the machine and the brokers are the same for all copiers.
-//! The cases `workers`, `lifecycle`, `identical-offsets`, `subjects`, `subjects-60ms`, `many-routes` and `many-topics` measure only
+//! The cases `workers`, `lifecycle`, `identical-offsets`, `subjects`, `subjects-60ms` and `many-…` measure only
 //! Replisome, on brokers of their own. The case `controllers` needs no brokers.
 //!
 //! Each finished case goes into the store, and all output is made from the store. So a run that was interrupted and

@@ -45,13 +45,14 @@ const REQUESTS_MAX: usize = 16;
 const RECENT: Duration = Duration::from_secs(1);
 
 type Admins = Mutex<HashMap<ClusterConfig, Arc<dyn ClusterAdmin>>>;
+/// The last clients of `with_recent_clients`, and when they were new.
+type RecentAdmins = (Instant, Weak<Admins>);
 
 #[derive(Clone)]
 pub struct Probes {
     access: Arc<dyn ClusterAccess>,
     admins: Arc<Admins>,
-    /// The last clients of `with_recent_clients`, and when they were new.
-    recent: Arc<Mutex<Option<(Instant, Weak<Admins>)>>>,
+    recent: Arc<Mutex<Option<RecentAdmins>>>,
     /// A `Coalesced` for each kind of request.
     coalesced: Arc<TypeMap>,
     threads: Arc<Mutex<BTreeMap<Queue, Arc<Semaphore>>>>,
