@@ -276,6 +276,11 @@ impl BrokerChannel {
         if self.is_fetching { self.expected_fetch_bytes } else { 0 }
     }
 
+    /// Whether a quota limits its backlogs.
+    pub(super) fn is_paced(&self, now: Instant) -> bool {
+        self.quota.bytes_per_second(now).is_some()
+    }
+
     /// Whether a batch of the partition is queued or in flight on this channel.
     pub(super) fn is_writing(&self, partition: &TopicPartition) -> bool {
         self.in_flight

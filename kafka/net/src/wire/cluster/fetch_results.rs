@@ -80,7 +80,9 @@ impl Cluster {
         }
         let channel = self.channels.get_mut(&channel_id).expect("channels are never removed");
         for FinishedRead { read, outcome, .. } in finished {
-            if let Outcome::Done(Ok(fetched)) = outcome {
+            if let Outcome::Done(Ok(fetched)) = outcome
+                && !channel.is_paced(now)
+            {
                 self.read_ahead.on_fetched((channel_id.broker, &channel.address), read, fetched, transfer, now);
             }
         }

@@ -121,9 +121,10 @@ impl ReadAhead {
             && self.has_room(broker, now)
     }
 
-    /// Whether another stream would get a connection of its own. With a single one, it would gain nothing.
+    /// Whether another stream would get a connection of its own.
     fn has_room(&self, broker: i32, now: Instant) -> bool {
-        let has_connection = |pool: &Pool| pool.width.connections(now) > self.streams_at(broker).count().max(1);
+        let has_connection =
+            |pool: &Pool| pool.is_useful(now) && pool.width.connections(now) > self.streams_at(broker).count();
         self.streams.len() < self.streams_max()
             && self.paused_until.get(&broker).is_none_or(|until| *until <= now)
             && self.pools.get(&broker).is_none_or(has_connection)
@@ -216,7 +217,7 @@ impl ReadAhead {
             }
         }
         for stream in self.streams.values_mut() {
-            stream.is_ending |= self.pools[&stream.broker].width.connections(now) <= 1;
+            stream.is_ending |= !self.pools[&stream.broker].is_useful(now);
             stream.deliver(now, events);
         }
         let is_stuck = |stream: &Stream, pool: &Pool| !stream.waiting.is_empty() && pool.width.connections(now) == 0;

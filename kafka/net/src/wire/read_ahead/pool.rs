@@ -84,6 +84,12 @@ impl Pool {
         self.connections.iter().filter_map(|entry| entry.in_flight.as_ref())
     }
 
+    /// Whether several connections carry more than one would. They do not if the link or a quota is the limit.
+    pub(super) fn is_useful(&self, now: Instant) -> bool {
+        let is_faster = |quota: u64| quota as f64 > self.width.bytes_per_second();
+        self.width.connections(now) > 1 && self.quota.bytes_per_second(now).is_none_or(is_faster)
+    }
+
     /// Until when a quota allows no request, if it does not.
     pub(super) fn paused_until(&self, now: Instant) -> Option<Instant> {
         self.quota.backlog_resumes_at().filter(|at| *at > now)

@@ -65,6 +65,11 @@ impl Width {
         self.refusal.is_some_and(|refusal| now < refusal.until)
     }
 
+    /// The speed of a single connection.
+    pub(super) fn bytes_per_second(&self) -> f64 {
+        self.bytes_per_second
+    }
+
     pub(super) fn range_bytes_max(&self) -> usize {
         (self.bytes_per_second * RANGE_TIME_MAX.as_secs_f64()) as usize
     }
