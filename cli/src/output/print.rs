@@ -307,7 +307,8 @@ mod tests {
     fn a_row_takes_one_line_of_an_80_column_terminal() {
         use crate::commands::{assignment::AssignmentRow, topic::TopicRow, worker::WorkerRow};
         let topic = "billing.transactions.v2";
-        let worker = ["worker-1", "drained", "default", "1,024", "120MiB/s", "123MiB", "host-1, process 14353"];
+        let worker =
+            ["worker-1", "drained", "default", "1,024", "120MiB/s", "123MiB", "use1-az1", "host-1, process 14353"];
         let assignment = ["west-east", topic, "12", "assigned", "w1", "3", "123456", "123456", "0", "0.0s", ""];
         for (declared, cells, omitted) in [
             (WorkerRow::COLUMNS, &worker[..], &[][..]),
