@@ -122,15 +122,23 @@ impl<C: BatchClient> BatchLane<C> {
             }
         }
         self.memory.update(usage_before, partition.usage(now));
+        // The other fetches look for the end of a log, which a response that was fetched ahead may not show.
+        let copy_fetch = partition.in_flight_copy_fetch().map(|fetch| fetch.id);
+        let is_copy_fetch = |id| copy_fetch == Some(id);
         for request in self.requests.drain() {
             match request {
+                Request::Fetch(id, side, position) if is_copy_fetch(id) => {
+                    self.client.fetch_up_to(id, side, partition.topic_partition(side), position, FetchLimits::NONE)
+                }
                 Request::Fetch(id, side, position) => {
                     self.client.fetch(id, side, partition.topic_partition(side), position)
                 }
                 Request::Write(id, batch) => self.client.write(id, partition.topic_partition(Side::Target), batch),
                 Request::FetchAtRate(id, position, rate) => {
                     let source = partition.topic_partition(Side::Source);
-                    self.client.fetch_up_to(id, Side::Source, source, position, FetchLimits::at_rate(rate))
+                    let limits = FetchLimits::at_rate(rate);
+                    let limits = if is_copy_fetch(id) { limits } else { limits.without_reading_ahead() };
+                    self.client.fetch_up_to(id, Side::Source, source, position, limits)
                 }
                 Request::LogOperation(id, operation) => {
                     self.client.send_log_operation(id, partition.topic_partition(Side::Target), operation)

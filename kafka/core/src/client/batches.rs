@@ -25,10 +25,10 @@ pub trait BatchClient: Send {
     /// Requests the batches of a partition from an offset on. One `Fetched` event follows when there are any.
     ///
     /// While the partition contains the offset, the event has at least one whole batch or an error. After an empty
-    /// response the client fetches again, without a time limit; see `delay`.
+    /// response the client fetches again, without a time limit; see `delay`. It does not read ahead.
     fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
 
-    /// Like `fetch`, but within these limits.
+    /// Like `fetch`, but within these limits, which can let the client read ahead.
     fn fetch_up_to(
         &mut self,
         request_id: RequestId,
@@ -151,17 +151,24 @@ pub struct FetchLimits {
     /// The client may fetch the following batches in advance, until it has this many bytes of all partitions of the
     /// cluster. The offsets in a result can then be some seconds older than the call.
     pub ahead_bytes: usize,
-    /// The caller needs no batch from this offset on. A fetch that returns at the end is ahead only with such a limit.
+    /// The caller needs no batch from this offset on.
     pub ahead_until: i64,
 }
 
 impl FetchLimits {
     pub const NONE: Self = Self { response_bytes: usize::MAX, ahead_bytes: usize::MAX, ahead_until: i64::MAX };
 
-    /// The limits under a rate limit. The client may be ahead by what the rate allows in a second.
+    /// The limits under a rate limit. The client may be ahead by what the rate allows in two seconds, because
+    /// batches spend most of a second in transit and behind earlier ones.
     pub fn at_rate(bytes_per_second: u64) -> Self {
-        let ahead_bytes = usize::try_from(bytes_per_second).unwrap_or(usize::MAX);
+        let ahead_bytes = usize::try_from(bytes_per_second.saturating_mul(2)).unwrap_or(usize::MAX);
         Self { response_bytes: fetch_bytes_at_rate(bytes_per_second), ahead_bytes, ..Self::NONE }
+    }
+
+    /// The limits for a caller that needs the end offset from a response that is newer than its call.
+    #[must_use]
+    pub fn without_reading_ahead(self) -> Self {
+        Self { ahead_bytes: 0, ..self }
     }
 }
 

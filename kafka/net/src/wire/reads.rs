@@ -263,7 +263,7 @@ impl Read {
             topic_missing_since: None,
             partition_state: PartitionState::default(),
             batch_bytes: 0,
-            limits: FetchLimits::NONE,
+            limits: FetchLimits::NONE.without_reading_ahead(),
             delay: None,
             skipped_since: None,
             empty_responses: 0,
@@ -330,10 +330,9 @@ impl Read {
         self.limits.response_bytes < usize::MAX && !self.position.returns_at_end
     }
 
-    /// Whether its batches may be fetched in advance. A caller that looks for the end needs the latest response.
+    /// Whether its batches may be fetched in advance.
     pub(super) fn may_read_ahead(&self) -> bool {
-        let looks_for_end = self.position.returns_at_end && self.limits.ahead_until == i64::MAX;
-        self.position.offset < self.limits.ahead_until && !looks_for_end
+        self.limits.ahead_bytes > 0 && self.position.offset < self.limits.ahead_until
     }
 
     /// Raises an estimated limit after a response that had room for it, but no records of this partition. Kafka omits a

@@ -356,8 +356,8 @@ impl Scheduler {
         self.last_id += 1;
         let request_id = RequestId(self.last_id);
         let position = FetchPosition { offset: read.request.offsets.start, leader_epoch: None, returns_at_end: true };
-        let ahead_until = if read.request.returns_at_end { i64::MAX } else { read.request.offsets.end };
-        let limits = FetchLimits { response_bytes: bytes, ahead_bytes, ahead_until };
+        let limits = FetchLimits { response_bytes: bytes, ahead_bytes, ahead_until: read.request.offsets.end };
+        let limits = if read.request.returns_at_end { limits.without_reading_ahead() } else { limits };
         self.client.fetch_up_to(request_id, read.request.side, &read.request.partition, position, limits);
         read.fetch = Some(SentFetch { request_id, bytes, sent_at: self.run.clock });
         self.in_flight.insert(request_id, id);

@@ -166,7 +166,7 @@ impl Cluster {
             // The budget of a channel counts only what the other channels have requested.
             budget.requested_bytes -= channel.requested_bytes();
             budget.configured = context.settings.fetch_size;
-            if let Some(bytes) = read_ahead.partition_bytes_max(id.broker) {
+            if let Some(bytes) = read_ahead.partition_bytes_max(id.broker, now) {
                 budget.configured.partition_bytes_max = budget.configured.partition_bytes_max.min(bytes);
             }
             let retry_at =

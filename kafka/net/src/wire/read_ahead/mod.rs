@@ -125,7 +125,7 @@ impl ReadAhead {
     fn has_room(&self, broker: i32, now: Instant) -> bool {
         let has_connection =
             |pool: &Pool| pool.is_useful(now) && pool.width.connections(now) > self.streams_at(broker).count();
-        self.streams.len() < self.streams_max()
+        self.streams.len() < STREAMS_MAX.min(self.connections_max())
             && self.paused_until.get(&broker).is_none_or(|until| *until <= now)
             && self.pools.get(&broker).is_none_or(has_connection)
     }
@@ -154,9 +154,9 @@ impl ReadAhead {
 
     /// A limit for each partition of an ordinary request to this broker, while their results would begin streams. A
     /// large response on one connection would only delay that.
-    pub(super) fn partition_bytes_max(&self, broker: i32) -> Option<usize> {
+    pub(super) fn partition_bytes_max(&self, broker: i32, now: Instant) -> Option<usize> {
         let has_streams = self.streams_at(broker).any(|(_, stream)| !stream.is_ending);
-        (has_streams && self.streams.len() < self.streams_max()).then_some(RANGE_BYTES / 2)
+        (has_streams && self.has_room(broker, now)).then_some(RANGE_BYTES / 2)
     }
 
     pub(super) fn cancel(&mut self, request_id: RequestId) {
@@ -278,10 +278,6 @@ impl ReadAhead {
             }
             RangeResult::Failed => self.fail_stream(stream_id, now),
         }
-    }
-
-    fn streams_max(&self) -> usize {
-        STREAMS_MAX.min(self.connections_max())
     }
 
     fn connections_max(&self) -> usize {

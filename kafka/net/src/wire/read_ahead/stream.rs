@@ -63,9 +63,11 @@ impl Stream {
         self.waiting.insert(request_id, read);
     }
 
-    /// The next range within the limits of the client and of the caller. Ranges are requested only while a read waits.
+    /// The next range within the limits of the client and of the caller. The first ones need a read that waits.
     pub(super) fn next_request(&self, of_client: Limits) -> Option<(Priority, RangeRequest)> {
-        let (&oldest_read, _) = self.waiting.first_key_value()?;
+        if self.waiting.is_empty() && self.ranges.is_empty() {
+            return None;
+        }
         let FetchLimits { response_bytes, ahead_bytes, ahead_until } = self.limits;
         let request = self.ranges.next_request(Limits {
             range_bytes: of_client.range_bytes.min(response_bytes).min(ahead_bytes / 4).max(RANGE_BYTES_MIN),
@@ -73,8 +75,11 @@ impl Stream {
             until: if self.is_ending { self.ranges.next_offset() } else { ahead_until },
             ..of_client
         })?;
-        let is_awaited = request.offset == self.ranges.next_offset();
-        Some((if is_awaited { Priority::Awaited(oldest_read) } else { Priority::Ahead(self.ranges.bytes()) }, request))
+        let priority = match self.waiting.first_key_value() {
+            Some((oldest, _)) if request.offset == self.ranges.next_offset() => Priority::Awaited(*oldest),
+            _ => Priority::Ahead(self.ranges.bytes()),
+        };
+        Some((priority, request))
     }
 
     /// Completes the waiting reads, if their batches have arrived.
@@ -127,7 +132,8 @@ mod tests {
 
     fn waiting_stream(partition: u32, now: Instant) -> Stream {
         let position = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false };
-        let read = Read::new(TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition)), position);
+        let mut read = Read::new(TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition)), position);
+        read.limits = FetchLimits::NONE;
         let mut stream = Stream::new(1, &read, Ranges::after(&fetched(0)).unwrap(), now);
         stream.add_read(RequestId(partition.into()), read);
         stream
