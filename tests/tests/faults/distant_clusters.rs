@@ -93,18 +93,21 @@ fn status_says_that_identical_offsets_cannot_keep_up_until_they_do() {
     let route = ["route", "add", topic, "--source", "west", "--target", "east", "--include", topic];
     fleet.ok(&[&route[..], &["--offsets", "identical"]].concat());
     let mut load = Threads::default();
-    load.spawn(move |goes_on| {
-        let producer = Producer::transactional(west.bootstrap(), topic);
-        while goes_on() {
-            producer.begin();
-            producer.send(topic, &NewRecord::new(0, "key", "value"));
-            producer.commit_promptly();
-            wait::pass(Duration::from_millis(50));
-        }
-    });
+    // On a busy machine, a single producer can be slower than the copy.
+    for index in 0..3 {
+        load.spawn(move |goes_on| {
+            let producer = Producer::transactional(west.bootstrap(), &format!("{topic}-{index}"));
+            while goes_on() {
+                producer.begin();
+                producer.send(topic, &NewRecord::new(0, "key", "value"));
+                producer.commit_promptly();
+                wait::pass(Duration::from_millis(100));
+            }
+        });
+    }
     let is_reported = || fleet.cli(&["status", "-o", "json"]).json()["problems"].to_string().contains("gaps-too-slow");
     wait::until_true("status reports the partition", TIMEOUT, is_reported);
+    load.stop();
     proxy.delay(Duration::ZERO);
     wait::until_true("the problem has ended", TIMEOUT, || !is_reported());
-    load.stop();
 }

@@ -49,7 +49,7 @@ impl IdenticalOffsets {
     pub(super) fn new(offset_syncs: &OffsetSyncs, now: Now) -> Option<Self> {
         Some(Self {
             gaps: Gaps::new(offset_syncs, now)?,
-            gap_pace: GapPace::new(now.instant),
+            gap_pace: GapPace::default(),
             returned_fillers: ReturnedFillers::new(offset_syncs.identical_from(), now),
             prefix: None,
             retention: RetentionGuard::default(),

@@ -965,9 +965,9 @@ impl Partition {
         let Some(IdenticalOffsets { gaps, gap_pace, .. }) = &mut self.identical else { return };
         let status = gaps.status();
         let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0));
-        let lag = end.map_or(0, |end| self.acked_offset.next_offset.lag_to(NextOffset(end)));
+        let uncopied = self.acked_offset.next_offset.0..end.unwrap_or(0);
         // A long gap is reported with `offsets_to_fill`.
-        gap_pace.observe(status.has_request_in_flight && status.offsets_to_fill == 0, lag, now.instant);
+        gap_pace.observe(status.has_request_in_flight && status.offsets_to_fill == 0, uncopied, now.instant);
     }
 
     fn on_fill_progress(&mut self, now: Now) {

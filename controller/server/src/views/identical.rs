@@ -1,7 +1,6 @@
 //! Whether the offsets of partitions are identical, for lists and for the status. Pure.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use common::command;
 use common::ids::{RouteName, RoutePartition};
@@ -13,9 +12,6 @@ use model::condition::{Code, Condition};
 use proto::v1;
 
 use crate::views::partitions::Row;
-
-/// The lag of a partition that keeps up can also grow for a while, but it stays below this.
-const LAG_TIME_MIN: Duration = Duration::from_secs(5);
 
 /// `None` unless the route keeps offsets identical.
 pub fn state(row: &Row<'_>) -> Option<OffsetsState> {
@@ -61,7 +57,7 @@ impl Findings {
         if row.partition_row.assignment.owner().is_none() {
             return;
         }
-        if row.progress.as_ref().is_some_and(|progress| progress.gaps_too_slow && progress.lag_time >= LAG_TIME_MIN) {
+        if row.progress.as_ref().is_some_and(|progress| progress.gaps_too_slow) {
             self.too_slow.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone())).0 += 1;
         }
         let Some(reached) = row.reached else { return };
