@@ -55,6 +55,7 @@ fn copy(hosts: &[Host], source: &Broker, target: &Broker, filled: &Filled) -> Du
     let (_, port) = fleet.controllers[0].address().rsplit_once(':').expect("an address has a port");
     let (listen, controller) = (format!("0.0.0.0:{port}"), format!("{OWN}:{port}"));
     fleet.controllers[0].set_environment("REPLISOME_LISTEN", &listen);
+    fleet.controllers[0].set_environment("REPLISOME_INSECURE", "true");
     for host in hosts {
         let worker = fleet.add_worker();
         let script = scripts.write(worker.name(), &host.script(&process::binary()));
