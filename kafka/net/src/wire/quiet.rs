@@ -33,15 +33,10 @@ use crate::code::Code;
 
 /// Fewer partitions are not worth a connection.
 pub(super) const READS_MIN: usize = 4;
-/// Each read adds this much to the minimum interval between two requests, up to `INTERVAL_USUAL`. The interval limits
-/// the broker's CPU load, and can delay a record by its length.
+/// Each read adds this much to the minimum interval between two requests, up to `INTERVAL_MAX`. The interval limits the
+/// broker's CPU load, and can delay a record by its length.
 const INTERVAL_PER_READ: Duration = Duration::from_micros(100);
-const INTERVAL_USUAL: Duration = Duration::from_millis(15);
-/// With thousands of reads the interval grows further, because a broker needs a few microseconds for each.
-const WIDE_INTERVAL_PER_READ: Duration = Duration::from_micros(7);
 const INTERVAL_MAX: Duration = Duration::from_millis(50);
-/// A response with records that were already waiting arrives within this time. The client does not linger meanwhile.
-const PROMPT_RESPONSE_TIME: Duration = Duration::from_millis(10);
 /// A read ends when it returns records. This pause lets the user of the client start the partition's next read in time
 /// for the next request.
 const PAUSE_AFTER_RESPONSE: Duration = Duration::from_millis(2);
@@ -60,7 +55,6 @@ pub(super) struct QuietFetches {
     session: Session,
     /// No request is sent before this time.
     next_request_at: Option<Instant>,
-    prompt_response_until: Option<Instant>,
     confirmation: Option<Confirmation>,
 }
 
@@ -77,11 +71,6 @@ impl QuietFetches {
         self.next_request_at.filter(|at| *at > now)
     }
 
-    /// Whether a request was just sent, so that its response is likely to arrive any moment.
-    pub(super) fn expects_response(&self, now: Instant) -> bool {
-        self.prompt_response_until.is_some_and(|until| now < until)
-    }
-
     /// Updates the session, and returns the added, changed and forgotten partitions. The caller must send them now.
     pub(super) fn request<'a>(
         &mut self,
@@ -89,10 +78,7 @@ impl QuietFetches {
         accepts_topic_ids: bool,
         now: Instant,
     ) -> SessionChanges<'a> {
-        let for_reads = |interval: Duration| interval.saturating_mul(reads.len() as u32);
-        let interval = for_reads(INTERVAL_PER_READ).min(INTERVAL_USUAL).max(for_reads(WIDE_INTERVAL_PER_READ));
-        self.next_request_at = Some(now + interval.min(INTERVAL_MAX));
-        self.prompt_response_until = Some(now + PROMPT_RESPONSE_TIME);
+        self.next_request_at = Some(now + INTERVAL_PER_READ.saturating_mul(reads.len() as u32).min(INTERVAL_MAX));
         self.session.update(reads, accepts_topic_ids, now)
     }
 
@@ -117,7 +103,6 @@ impl QuietFetches {
         mut info: ResponseInfo,
     ) -> Result<Vec<FinishedRead>, String> {
         self.next_request_at = self.next_request_at.max(Some(info.now + PAUSE_AFTER_RESPONSE));
-        self.prompt_response_until = None;
         self.confirmation = None;
         if self.session.is_evicted(response.error_code) {
             self.session.reset();

@@ -198,15 +198,10 @@ impl Cluster {
     }
 
     /// Returns until when the client may sleep without polling its sockets, so that one wake-up handles several
-    /// responses. Returns `None` while a channel fetches a backlog (`Flow::Bulk`: its last response was large), and
-    /// while the records of quiet partitions are due, which have already waited for their request.
+    /// responses. Returns `None` while a channel fetches a backlog (`Flow::Bulk`: its last response was large).
     pub(super) fn linger_until(&self, now: Instant) -> Option<Instant> {
         let has_backlog = |channel: &BrokerChannel| channel.is_fetching && channel.flow == Flow::Bulk;
-        let expects_quiet_records =
-            |channel: &BrokerChannel| channel.quiet.as_ref().is_some_and(|quiet| quiet.expects_response(now));
-        if self.read_ahead.is_active()
-            || self.channels.values().any(|channel| has_backlog(channel) || expects_quiet_records(channel))
-        {
+        if self.read_ahead.is_active() || self.channels.values().any(has_backlog) {
             return None;
         }
         self.channels.values().filter_map(|channel| channel.linger_until).filter(|until| *until > now).min()
