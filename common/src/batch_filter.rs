@@ -15,6 +15,22 @@ pub struct BatchFilter {
     pub end_offset: Option<i64>,
     /// The batches with this tag are left out, at any offset.
     pub origin: Option<OriginTag>,
+    /// These batches are left out too.
+    pub copied_ahead: Vec<CopiedAhead>,
+}
+
+/// A consistent failover has copied the batches of this producer before this offset, although the target lacks earlier
+/// records of others. They are not stranded.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct CopiedAhead {
+    pub producer: i64,
+    pub until: i64,
+}
+
+impl CopiedAhead {
+    pub fn covers(all: &[Self], producer: i64, offset: i64) -> bool {
+        all.iter().any(|copied| copied.producer == producer && offset < copied.until)
+    }
 }
 
 impl BatchFilter {
@@ -22,6 +38,7 @@ impl BatchFilter {
         self.ends_before(base_offset)
             || self.origin.is_some_and(|origin| origin.is_on(producer))
             || base_offset >= self.from_offset && self.producers.contains(&producer)
+            || CopiedAhead::covers(&self.copied_ahead, producer, base_offset)
     }
 
     pub fn ends_before(&self, offset: i64) -> bool {

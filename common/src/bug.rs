@@ -86,6 +86,10 @@ bugs! {
     SwitchUnconfirmed = "switch-unconfirmed",
     /// The successor of a producer id from before a rolling switch gets no origin tag.
     UntaggedSuccessor = "untagged-successor",
+    /// A transaction counts as whole once one of its markers is read.
+    WholeAtMarker = "whole-at-marker",
+    /// A cut takes each whole transaction, whatever that has read or follows.
+    UnclosedCut = "unclosed-cut",
     /// A consumer group gets the offset after the right one. The simulation has no groups, so only the chaos tests find it.
     GroupAhead = "group-ahead",
     /// A schema id is looked up without its subject. The simulation has no registries, so a test of `verify` finds it.

@@ -58,7 +58,7 @@ impl Engine {
 }
 
 /// Selects topics or consumer groups by regular expressions, which must match the whole name.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct NameFilter {
     /// A name is selected if it matches one of these.
     pub include: Vec<String>,
@@ -195,6 +195,7 @@ impl RouteSettings {
             (self.names_groups(), "--groups"),
             (self.has_provenance(), "--provenance header"),
             (self.options.keeps_offsets(), "--offsets identical"),
+            (self.options.consistent, "--consistent on"),
             (self.options.rate_limit.is_some(), "--rate-limit"),
             (self.options.on_purge == OnPurge::Delete, "--on-purge delete"),
             (self.tags_copies, "route switch --rolling"),
@@ -247,6 +248,16 @@ pub struct RouteConfig {
     pub recovers: Option<RouteName>,
     /// Marks up to this revision are from switches that the table has. `None` for a mirror, which has no switch.
     pub last_switch: Option<Revision>,
+    /// Set with `--consistent on`.
+    pub consistency: Option<Consistency>,
+}
+
+/// What the cuts of a route with `--consistent on` cover. Its partitions restart when this changes.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Consistency {
+    /// Source topics, with their partition counts.
+    pub topics: BTreeMap<TopicName, u32>,
+    pub groups: Option<NameFilter>,
 }
 
 impl RouteConfig {

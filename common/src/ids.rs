@@ -6,6 +6,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::offset_syncs::computed_producer_id;
+
 /// An invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{kind} {value:?} is not valid: {rule}")]
@@ -161,13 +163,21 @@ impl Default for PoolName {
 const INTERNAL_TOPICS: [&str; 5] =
     ["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata"];
 
+pub const JOURNAL_PREFIX: &str = "__replisome-journal-";
+
 /// The name of a scratch topic ends with this, a hyphen and a ULID.
 pub const SCRATCH_TOPIC: &str = "replisome-check";
 
 impl TopicName {
-    /// Whether this is one of Kafka's internal topics or a scratch topic, which are never copied.
+    /// The journal of a route with `--consistent on`, at its target.
+    pub fn journal(fleet: &FleetId, route: &RouteName) -> Self {
+        let hash = computed_producer_id(&format!("{fleet} {route}"));
+        Self::new(format!("{JOURNAL_PREFIX}{:.200}-{hash:x}", route.as_str())).expect("it is short enough")
+    }
+
+    /// Whether this is one of Kafka's internal topics, a journal or a scratch topic, which are never copied.
     pub fn is_internal(&self) -> bool {
-        INTERNAL_TOPICS.contains(&self.as_str()) || self.is_scratch()
+        INTERNAL_TOPICS.contains(&self.as_str()) || self.as_str().starts_with(JOURNAL_PREFIX) || self.is_scratch()
     }
 
     /// Whether it belongs to one run of `cluster check`.

@@ -285,6 +285,12 @@ route_options! {
         heading: Heading::Copying,
         label: Some("Offsets"),
     }
+    consistent: bool = false, {
+        help: "After a failover, the target has whole transactions only, and the group offsets of the same point. \
+               The route then runs on one worker, and waits for its slowest partition",
+        heading: Heading::Copying,
+        label: Some("Consistent"),
+    }
     rate_limit: Option<Rate> = None, {
         help: "How much all workers together may copy per second, such as 50MiB; none or 0 for no limit. \
                Partitions without a backlog go first",
@@ -615,6 +621,11 @@ impl RouteSpec {
 impl RouteOptions {
     pub fn keeps_offsets(&self) -> bool {
         self.offsets == Offsets::Identical
+    }
+
+    /// The flag of an option with which no other route may write the target topics.
+    pub fn exclusive_flag(&self) -> Option<&'static str> {
+        self.keeps_offsets().then_some("--offsets identical").or(self.consistent.then_some("--consistent on"))
     }
 
     /// The options that select records.

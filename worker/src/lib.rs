@@ -21,6 +21,7 @@
 
 mod batches;
 mod clock;
+mod consistent_lane;
 mod crash_point;
 pub mod dial;
 mod engine;

@@ -170,6 +170,7 @@ pub(super) fn route() -> RouteConfig {
         tags_copies: false,
         recovers: None,
         last_switch: Some(Revision(1)),
+        consistency: None,
     }
 }
 

@@ -29,6 +29,7 @@ impl Stranded<'_> {
             range.at_target == (side == Side::Target)
                 && (range.start_offset..range.end_offset).contains(&offset)
                 && !range.copy_producers.contains(&producer)
+                && range.copied_ahead.get(&producer).is_none_or(|until| offset >= *until)
                 && !range.copy_tag.is_some_and(|tag| OriginTag::from(tag).is_on(producer))
         })
     }

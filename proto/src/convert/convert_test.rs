@@ -118,6 +118,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
             from_offset: 3,
             end_offset: Some(9),
             origin: Some(7.into()),
+            copied_ahead: vec![common::batch_filter::CopiedAhead { producer: 4, until: 8 }],
         })),
         is_rolling: true,
     });
@@ -137,6 +138,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         tags_copies: true,
         recovers: Some("switched".parse().unwrap()),
         last_switch: Some(Revision(1)),
+        consistency: None,
     };
     let named = |name| ClusterName::new(name).unwrap();
     let snapshot = Snapshot {

@@ -1,10 +1,11 @@
 //! Converts snapshots and their content.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::assignment::{ExpectedPartition, Grant, Snapshot};
-use common::batch_filter::BatchFilter;
-use common::config::RouteConfig;
+use common::batch_filter::{BatchFilter, CopiedAhead};
+use common::config::{Consistency, NameFilter, RouteConfig};
 use common::ids::{Epoch, Revision};
 use common::offsets::NextOffset;
 
@@ -49,14 +50,35 @@ impl TryFrom<v1::Grant> for Grant {
 }
 
 impl From<BatchFilter> for v1::BatchFilter {
-    fn from(BatchFilter { producers, from_offset, end_offset, origin }: BatchFilter) -> Self {
-        Self { producers, from_offset, end_offset, origin: origin.map(Into::into) }
+    fn from(BatchFilter { producers, from_offset, end_offset, origin, copied_ahead }: BatchFilter) -> Self {
+        let copied_ahead = copied_ahead.into_iter().map(|copied| (copied.producer, copied.until)).collect();
+        Self { producers, from_offset, end_offset, origin: origin.map(Into::into), copied_ahead }
     }
 }
 
 impl From<v1::BatchFilter> for BatchFilter {
-    fn from(v1::BatchFilter { producers, from_offset, end_offset, origin }: v1::BatchFilter) -> Self {
-        Self { producers, from_offset, end_offset, origin: origin.map(Into::into) }
+    fn from(v1::BatchFilter { producers, from_offset, end_offset, origin, copied_ahead }: v1::BatchFilter) -> Self {
+        let copied_ahead = BTreeMap::from_iter(copied_ahead).into_iter();
+        let copied_ahead = copied_ahead.map(|(producer, until)| CopiedAhead { producer, until }).collect();
+        Self { producers, from_offset, end_offset, origin: origin.map(Into::into), copied_ahead }
+    }
+}
+
+impl From<Consistency> for v1::Consistency {
+    fn from(Consistency { topics, groups }: Consistency) -> Self {
+        let NameFilter { include, exclude } = groups.unwrap_or_default();
+        let topics = topics.into_iter().map(|(topic, partitions)| (topic.into(), partitions)).collect();
+        Self { topics, groups: include, exclude_groups: exclude }
+    }
+}
+
+impl TryFrom<v1::Consistency> for Consistency {
+    type Error = Malformed;
+
+    fn try_from(v1::Consistency { topics, groups, exclude_groups }: v1::Consistency) -> Result<Self, Malformed> {
+        let topics = topics.into_iter().map(|(topic, partitions)| Ok((name("topics", &topic)?, partitions)));
+        let groups = (!groups.is_empty()).then_some(NameFilter { include: groups, exclude: exclude_groups });
+        Ok(Self { topics: topics.collect::<Result<_, Malformed>>()?, groups })
     }
 }
 
@@ -77,6 +99,7 @@ impl From<RouteConfig> for v1::RouteConfig {
             options: Some(from.options.into()),
             guards_tables,
             last_switch: from.last_switch.map(|revision| revision.0),
+            consistency: from.consistency.map(Into::into),
             tags_copies: from.tags_copies,
             recovers: from.recovers.as_ref().map(ToString::to_string),
             origins: from
@@ -105,6 +128,7 @@ impl TryFrom<v1::RouteConfig> for RouteConfig {
             options: from.options.unwrap_or_default().into(),
             tags_copies: from.tags_copies,
             last_switch: from.last_switch.map(Revision),
+            consistency: from.consistency.map(TryInto::try_into).transpose()?,
             recovers: from.recovers.map(|route| name("recovers", &route)).transpose()?,
             left_out: from
                 .origins

@@ -81,6 +81,10 @@ impl<C: BatchClient> BatchLane<C> {
         }
     }
 
+    pub fn client(&mut self) -> &mut C {
+        &mut self.client
+    }
+
     #[cfg(test)]
     pub(super) fn batch_bytes(&self, now: Now) -> usize {
         self.partitions.iter().map(|(_, partition)| partition.usage(now).bytes).sum()

@@ -53,6 +53,7 @@ mod window;
 mod writer;
 
 pub use lane::BatchLane;
+pub use partition::Partition;
 
 #[cfg(test)]
 mod batches_test;

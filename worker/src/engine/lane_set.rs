@@ -26,6 +26,7 @@ use super::secrets::SecretsWatch;
 use super::status_map::StatusMap;
 use crate::batches::BatchLane;
 use crate::clock::Now;
+use crate::consistent_lane::ConsistentLane;
 use crate::host::{Host, Work};
 use crate::lane::partitions::PARTITIONS_MAX;
 use crate::lane::pulse::Pulse;
@@ -241,6 +242,19 @@ impl LaneSet {
         let bytes = self.layout.lane_bytes();
         let now = Now::read();
         match self.layout.engine {
+            Engine::Batches if route.consistency.is_some() => {
+                let (lane, queries) = ConsistentLane::new(
+                    route,
+                    &env.clients,
+                    &env.host,
+                    self.schema_queue(env),
+                    bytes,
+                    env.rates.clone(),
+                    now,
+                )?;
+                self.spawn("barriers", queries, env);
+                self.spawn(&name, LaneThread::new(lane, links, now), env);
+            }
             Engine::Batches => {
                 let client =
                     env.clients.batch_client(&route.source, &route.target, SourceBounds { queued_bytes: bytes / 2 })?;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use common::assignment::Grant;
-use common::config::{ClusterConfig, Engine, RouteConfig};
+use common::config::{ClusterConfig, Consistency, Engine, RouteConfig};
 use common::ids::{RouteName, TopicPartition};
 
 /// The least memory of a lane in bytes. With less, batches would be too small to be efficient.
@@ -32,6 +32,8 @@ pub(super) struct Layout {
     pub source: ClusterConfig,
     pub target: ClusterConfig,
     pub engine: Engine,
+    /// A route with `--consistent on` has one lane for itself.
+    pub consistent: Option<(RouteName, Consistency)>,
     pub lanes: usize,
     /// The memory of all its lanes.
     pub bytes: usize,
@@ -39,7 +41,15 @@ pub(super) struct Layout {
 
 impl Layout {
     fn smallest(route: &RouteConfig) -> Self {
-        Self { source: route.source.clone(), target: route.target.clone(), engine: route.engine, lanes: 1, bytes: 0 }
+        let consistent = route.consistency.clone().map(|cut| (route.name.clone(), cut));
+        Self {
+            source: route.source.clone(),
+            target: route.target.clone(),
+            engine: route.engine,
+            consistent,
+            lanes: 1,
+            bytes: 0,
+        }
     }
 
     pub(super) fn lane_bytes(&self) -> usize {
@@ -47,13 +57,18 @@ impl Layout {
     }
 
     pub(super) fn serves(&self, route: &RouteConfig) -> bool {
-        self.engine == route.engine && self.source == route.source && self.target == route.target
+        let consistent = self.consistent.as_ref().map(|(name, cut)| (name, cut));
+        self.engine == route.engine
+            && self.source == route.source
+            && self.target == route.target
+            && consistent == route.consistency.as_ref().map(|cut| (&route.name, cut))
     }
 
     /// Whether running lanes with this layout can stay although `needed` was computed for them. To avoid a restart,
     /// they may keep less memory than `needed` allows.
     pub(super) fn satisfies(&self, needed: &Self) -> bool {
         (self.engine, &self.source, &self.target) == (needed.engine, &needed.source, &needed.target)
+            && self.consistent == needed.consistent
             && self.lanes >= needed.lanes
             && self.bytes <= needed.bytes
     }
@@ -93,7 +108,9 @@ pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], expected: &[&RouteConfi
     }
     let lanes = bounds.lanes.min(bytes_per_layout / LANE_BYTES_MIN).max(1);
     for layout in &mut layouts {
-        layout.lanes = lanes * layout.lanes.div_ceil(lanes).next_power_of_two();
+        if layout.consistent.is_none() {
+            layout.lanes = lanes * layout.lanes.div_ceil(lanes).next_power_of_two();
+        }
         layout.bytes = bytes_per_layout;
     }
     layouts
@@ -144,6 +161,7 @@ mod tests {
             source: cluster("a"),
             target: cluster("b"),
             engine: Engine::Records,
+            consistent: None,
             lanes,
             bytes,
         };

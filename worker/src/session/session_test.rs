@@ -122,6 +122,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         tags_copies: false,
         recovers: None,
         last_switch: Some(Revision(1)),
+        consistency: None,
     };
     let grant = |(number, epoch): &(u32, u64)| Grant {
         partition: partition(*number),

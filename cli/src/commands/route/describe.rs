@@ -134,6 +134,7 @@ impl RouteDetails {
                 "Failover",
                 Vec::from_iter(readiness::summary(route).into_iter().chain(route.failover_outlook())).join("; "),
             ),
+            ("Consistent point", route.consistent_point_ms.map(units::time).unwrap_or_default()),
             ("Audit", row.audit.as_ref().map(|audit| audit.summary.clone()).unwrap_or_default()),
         ];
         fields.extend(self.coverage.iter().map(|coverage| ("Covers", coverage.summary.clone())));

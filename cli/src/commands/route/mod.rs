@@ -209,6 +209,7 @@ pub struct RouteRow {
     lag_seconds: Option<f64>,
     failover_loss: Option<LossFields>,
     readiness: Option<ReadinessFields>,
+    consistent_point_ms: Option<i64>,
     source_seen_at: Option<String>,
     audit: Option<AuditFields>,
     records_per_second: Option<u64>,
@@ -231,6 +232,7 @@ impl From<Route> for RouteRow {
         Self {
             failover_loss: LossFields::of(&route),
             readiness: route.readiness.as_ref().map(ReadinessFields::from),
+            consistent_point_ms: route.consistent_point_ms,
             source_seen_at: route.source_seen_ms.map(units::time),
             spec: route.spec(),
             shown_state: shown_route_state(&route).to_owned(),

@@ -17,6 +17,7 @@
 //! | `patterns` | 2 s; the source every 15 s | finds patterns that match nothing | checks them itself |
 //! | `claims` | 0.5 or 10 s | fences lost workers of partitions that nobody may copy | waits |
 //! | `marks` | 15 s | marks switches at the target, and pauses a route whose table lacks one | waits |
+//! | `journal` | 2 s | with `--consistent on`: creates the journal, and reads its last cut | |
 //! | `retire` | 3 or 10 s | deletes the committed offsets of a removed route | |
 //!
 //! `schema-ids` and `imports` are in the folder `schemas`, and `patterns` is in `coverage`. Slow rounds lengthen the
@@ -31,6 +32,7 @@ pub mod coverage;
 pub mod fence;
 pub mod filters;
 pub mod groups;
+pub mod journal;
 mod lag;
 pub mod marks;
 pub mod offset_lookup;
@@ -65,6 +67,7 @@ pub(crate) fn start_all(handle: &LeaderHandle, access: &Arc<dyn ClusterAccess>) 
         schemas::subjects::left_imports::start(handle, access.clone()),
         schemas::ids::start(handle, kafka.pools()),
         groups::start(handle, kafka.pools()),
+        journal::start(handle, kafka.pools()),
         lag::start(handle, kafka.pools()),
         claims::start(handle, kafka.pools()),
         retire::start(handle, kafka.pools()),

@@ -316,6 +316,10 @@ codes! {
     ChangelogsExcluded = "changelogs-excluded" => Rule::at_switch(Topics).warns("streams").noted(),
     /// After a failover, the target can have only a part of a transaction, and transactional applications can repeat output.
     TransactionsTorn = "transactions-torn" => Rule::at_switch(Topics).warns("transactions").only_at(Failover),
+    /// A route with `--consistent on` has no consistent point, so its failover would be an ordinary one.
+    NotConsistent = "not-consistent" => Rule::at_switch(Topics).warns("consistent").noted().remark().only_at(Failover),
+    /// A route with `--consistent on` has copied nothing for a minute, because it waits for one partition.
+    ConsistencyWaits = "consistency-waits" => Rule::new(Routes, Warning),
     /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or
     /// return to.
     BlockingTransaction = "blocking-transaction" =>

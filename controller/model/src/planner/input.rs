@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::bug::{self, Bug};
-use common::ids::{Epoch, PoolName, RoutePartition, SessionId};
+use common::ids::{Epoch, PoolName, RouteName, RoutePartition, SessionId};
 use common::rack::Rack;
 use common::weight::Weight;
 
@@ -19,6 +19,8 @@ pub struct PlanInput {
     pub racks: BTreeMap<SessionId, RackNumber>,
     /// All partitions of the pool's routes, in the table's order.
     pub partitions: Vec<Candidate>,
+    /// The routes whose partitions must all have the same session.
+    pub undivided: BTreeSet<RouteName>,
     /// How many partitions may move for balancing, or to their racks.
     pub budget: usize,
     /// How many partitions may now be released for optional moves: to pinned workers, or for balancing.
@@ -119,7 +121,9 @@ impl PlanInput {
             .routes_in(pool)
             .for_each(|(route, _)| partitions.extend(state.partitions_with_topics_of(route).map(candidate)));
         bug::shuffle(&mut partitions, Bug::UnorderedPlan);
-        Self { pool: pool.clone(), sessions, racks, partitions, budget: 0, wave: 0 }
+        let undivided = state.routes_in(pool).filter(|(_, route)| route.settings.options.consistent);
+        let undivided = undivided.map(|(name, _)| name.clone()).collect();
+        Self { pool: pool.clone(), sessions, racks, partitions, undivided, budget: 0, wave: 0 }
     }
 
     /// Marks sessions as missing: they keep their partitions and get no new ones.

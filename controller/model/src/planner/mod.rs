@@ -31,6 +31,8 @@
 //!   effect
 //! - P13 optional releases are limited to one wave: first for pins, then for racks, then for balancing
 //!
+//! The partitions of an *undivided* route count as pinned to one session, and move there without a wave.
+//!
 //! With racks, these replace the even counts of P5, P6, P8 and P9. P3 holds when the released partitions are assigned
 //! and no wave follows.
 //!
@@ -56,6 +58,7 @@ mod racks_test;
 mod traffic;
 #[cfg(test)]
 mod traffic_test;
+mod undivided;
 
 use std::fmt;
 use std::iter::from_fn;
@@ -90,6 +93,7 @@ pub struct Waiting {
 }
 
 pub fn plan(input: &PlanInput) -> Plan {
+    let input = &*undivided::with_pins(input);
     let topics = input.partitions.chunk_by(|one, next| one.is_of_topic_of(next));
     let loads = Loads::new(input, topics.clone().count());
     let mut sorting = Sorting { plan: Plan::default(), loads, to_place: Vec::new(), wave: input.wave };
@@ -154,6 +158,11 @@ impl<'a> Sorting<'a> {
     ) -> Option<Cause> {
         if let DesiredState::Stop(cause, _) = candidate.desired {
             return Some(cause);
+        }
+        // An undivided route copies nothing until it is together, so its moves wait for no wave.
+        let is_undivided = input.undivided.contains(&candidate.partition.route);
+        if is_undivided && candidate.desired == DesiredState::Run && self.belongs_elsewhere(candidate, session) {
+            return Some(Cause::Pinned);
         }
         if candidate.desired == DesiredState::Run && self.wave > 0 && self.belongs_elsewhere(candidate, session) {
             self.wave -= 1;

@@ -142,6 +142,12 @@ impl Machine {
         self.are_checks_used = false;
     }
 
+    /// Replaces what the clusters have shown about a code.
+    pub fn replace_check(&mut self, condition: Condition) {
+        self.cluster_checks.retain(|known| known.code != condition.code);
+        self.cluster_checks.push(condition);
+    }
+
     /// Delays the next pause, and shows the cause until then. The caller must execute `Step::Drain`.
     pub fn retry_later(&mut self, obstacle: Obstacle, now: Instant) {
         let count = self.retry.as_ref().map_or(0, |retry| retry.count.saturating_add(1));

@@ -14,7 +14,8 @@ use crate::table::SwitchPlan;
 
 /// All checks, with what the `clusters` have shown.
 pub(super) fn readiness(observed: &Observation, clusters: &[Condition], plan: &SwitchPlan) -> Vec<Check> {
-    let of_clusters = checks_of(clusters, plan);
+    let matters = |condition: &&Condition| plan.is_failover() || condition.code != Code::NotConsistent;
+    let of_clusters = checks_of(clusters.iter().filter(matters), plan);
     let conditions = if plan.starts_rolling() {
         rolling_start_conditions(observed)
     } else {
@@ -72,8 +73,8 @@ fn switch_conditions(observed: &Observation, clusters: &[Condition], plan: &Swit
     conditions.extend(group_conditions::all(observed, lacks_source, unread_bound));
     conditions.push(writers(observed));
     conditions.extend(filter(observed));
-    conditions.extend(streams(observed, plan));
-    if plan.is_failover() {
+    if plan.is_failover() && !states(Code::NotConsistent).any(|state| state == ConditionState::Ok) {
+        conditions.extend(streams(observed));
         conditions.extend(transactions(observed));
     }
     let are_ids_checked = states(Code::WrongSchemaIds).any(|state| state != ConditionState::Unknown);
@@ -86,9 +87,9 @@ fn switch_conditions(observed: &Observation, clusters: &[Condition], plan: &Swit
 }
 
 /// A planned switch waits until records and group offsets have all arrived.
-fn streams(observed: &Observation, plan: &SwitchPlan) -> Option<Condition> {
+fn streams(observed: &Observation) -> Option<Condition> {
     let changelogs = &observed.topics.changelogs;
-    if !plan.is_failover() || changelogs.is_empty() {
+    if changelogs.is_empty() {
         return None;
     }
     let detail = "the state of Kafka Streams can be wrong, even with exactly-once: records can count twice or not at \

@@ -34,6 +34,14 @@ pub fn check(state: &State, name: &RouteName, route: &Route, plan: &SwitchPlan) 
         let list = command!("replisome topic list --route {}", name);
         return Err(Mismatch::NotFound(format!("route {name} does not copy topic {unknown}: see {list}")));
     }
+    if !plan.is_failover() {
+        check_resumable(name, route).map_err(Mismatch::Conflict)?;
+    } else if route.settings.options.consistent && !plan.is_whole() {
+        return conflict(format!(
+            "route {name} has --consistent on, so its topics fail over together: leave out --topic; or give up the promise: {}",
+            command!("replisome route update {} --consistent off", name)
+        ));
+    }
     let partner = state.rolling_partner(name);
     if let Some(partner) = partner.filter(|partner| *partner != reverse_route) {
         return conflict(format!("route {name} is in a rolling switch with route {partner}: leave out --back"));
@@ -67,6 +75,15 @@ pub fn check(state: &State, name: &RouteName, route: &Route, plan: &SwitchPlan) 
         return conflict(format!("route {reverse_route} is paused: resume it{alternative}"));
     }
     Ok(Validity::Open)
+}
+
+/// Refuses to let a route copy again once its failover has appended records out of order. It would repeat them.
+pub fn check_resumable(name: &RouteName, route: &Route) -> Result<(), String> {
+    let Some(switch) = route.switches.iter().find(|switch| switch.copies_ahead()) else { return Ok(()) };
+    Err(format!(
+        "the failover of route {name} has already completed transactions at the target; finish it: {}",
+        super::failover(name.as_str(), &switch.plan)
+    ))
 }
 
 fn check_rolling(state: &State, name: &RouteName, route: &Route, plan: &SwitchPlan) -> Result<Validity, Mismatch> {

@@ -28,6 +28,7 @@ pub fn unsupported(settings: &RouteSettings) -> Option<String> {
     let flags = [
         (settings.engine == Engine::Records, "--engine records"),
         (options.keeps_offsets(), "--offsets identical"),
+        (options.consistent, "--consistent on"),
         (settings.has_provenance(), "--provenance header"),
         (options.schemas == Schemas::Translate, "--schemas translate"),
     ];

@@ -91,6 +91,7 @@ fn harms_applications(code: Code) -> bool {
         | Code::UsersMissing
         | Code::WritesDenied
         | Code::ChangelogsExcluded
+        | Code::NotConsistent
         | Code::SchemasPending
         | Code::GroupsDiverged
         | Code::TargetReplaced => true,

@@ -3,7 +3,7 @@
 //! - In a loop, a record returns to its source topic and is copied again without end. A loop is no conflict if all its
 //!   routes add a provenance header, or if it is the two directions of a rolling topic.
 //! - If two routes copy one topic to the same target topic, that contains each record twice.
-//! - Offsets cannot be identical in a topic that two routes write.
+//! - A topic that two routes write can have neither identical offsets nor a consistent point.
 //!
 //! In a conflict one topic waits: one that is not copied yet, otherwise that of the newest route.
 
@@ -46,7 +46,7 @@ impl Topology<'_> {
         ))
     }
 
-    /// Describes the conflict of a new flow with another writer of its target, if one of both keeps offsets identical.
+    /// Describes the conflict of a new flow with another writer of its target, if one of both needs it for itself.
     /// A paused writer counts, because it could never continue. A switch has checked its reverse route already.
     pub fn offsets_conflict(&self, flow: &Flow) -> Option<String> {
         if flow.has_started || flow.is_recovery {
@@ -57,14 +57,14 @@ impl Topology<'_> {
             is_first
                 && other.phase.is_active()
                 && !other.is_parallel_to(flow)
-                && (flow.keeps_offsets || other.keeps_offsets)
+                && flow.exclusive_by.or(other.exclusive_by).is_some()
         })?;
         if self.is_reverse(flow) {
             return None;
         }
-        let identical = if other.keeps_offsets { &other.route } else { &flow.route };
+        let (owner, flag) = [&other, flow].into_iter().find_map(|one| Some((&one.route, one.exclusive_by?)))?;
         Some(format!(
-            "route {} already writes topic {} of cluster {}, and route {identical} has --offsets identical, which needs \
+            "route {} already writes topic {} of cluster {}, and route {owner} has {flag}, which needs \
              the topic for itself",
             other.route, flow.target.topic, flow.target.cluster
         ))

@@ -17,7 +17,8 @@ pub struct Flow {
     /// Whether its route copies stranded records.
     pub is_recovery: bool,
     pub has_provenance: bool,
-    pub keeps_offsets: bool,
+    /// The option for which its route needs the target topic for itself.
+    pub exclusive_by: Option<&'static str>,
     pub(super) rank: Rank,
 }
 
@@ -70,7 +71,7 @@ impl Flow {
             has_started: false,
             is_recovery: false,
             has_provenance: settings.has_provenance(),
-            keeps_offsets: settings.options.keeps_offsets(),
+            exclusive_by: settings.options.exclusive_flag(),
             rank: Rank::REQUESTED,
         }
     }

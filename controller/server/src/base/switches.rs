@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::Revision;
+use consistent::failover::Offsets;
 use kafka_core::client::reader::Reader;
 use leader::routes::fence::SourceHold;
 use leader::routes::schemas::subjects::LastPass;
@@ -44,6 +45,15 @@ pub struct SwitchWork {
     /// Set once the last pass over the schemas has begun.
     pub schemas: Option<LastPass>,
     pub fence: SourceFence,
+    /// Set once a consistent failover has appended its cut, or has found that it cannot.
+    pub cut: Option<Result<CompletedCut, String>>,
+}
+
+#[derive(Clone)]
+pub struct CompletedCut {
+    pub point_ms: i64,
+    pub flaws: Vec<String>,
+    pub offsets: Offsets,
 }
 
 /// Whether a planned switch with `--fence on` keeps its source closed. `operations/switch/fence.rs` has the transitions.

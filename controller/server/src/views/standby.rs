@@ -41,6 +41,7 @@ pub fn add_to(
         let mut findings = findings.remove(name.as_str()).unwrap_or_default();
         findings.extend(checks::unlisted_findings(&leading.handle, name));
         findings.extend(failures);
+        row.consistent_point_ms = leading.handle.consistent_point_ms(state, name);
         let target = TargetUse {
             is_shared: sharing.contains(name),
             has_own_readers: syncs.get(name).is_some_and(|sync| has_own_readers(route, sync)),

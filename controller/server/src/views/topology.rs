@@ -89,6 +89,7 @@ fn stranded_ranges(
                 end_offset: range.until,
                 copy_producers: range.reverse_producers.clone(),
                 copy_tag: range.reverse_tag.map(u32::from),
+                copied_ahead: range.copied_ahead.iter().map(|copied| (copied.producer, copied.until)).collect(),
                 recovered_topic: settled.recovered_into.as_ref().map(ToString::to_string).unwrap_or_default(),
             }));
         }

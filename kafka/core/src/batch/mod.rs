@@ -202,7 +202,7 @@ impl Batch {
     }
 
     /// Prepares a batch from a `Builder` for a Produce request without idempotence.
-    pub(crate) fn without_sequence(&self) -> SequencedBatch {
+    pub fn without_sequence(&self) -> SequencedBatch {
         SequencedBatch { header: self.header.encode(), records: self.bytes.slice(HEADER_BYTES..) }
     }
 

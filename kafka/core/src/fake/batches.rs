@@ -222,6 +222,11 @@ impl Log {
 
     /// The batch at an offset or after it, and where it ends. None if compaction has removed everything there.
     fn batch_at(&self, from: i64, until: i64) -> (Option<Batch>, i64) {
+        if let Some((end, batch)) = self.whole_batches.range(from + 1..).next()
+            && batch.header.base_offset <= from
+        {
+            return (Some(batch.clone()), *end);
+        }
         let hidden = |at: i64| self.aborted.iter().find(|(range, _)| range.contains(&at));
         if let Some(producer) = self.controls.get(&from) {
             // The key of a control record: version 0, type 0 (abort) or 1 (commit).

@@ -371,7 +371,7 @@ impl FakeCluster {
         change(self.state().topics.get_mut(&name(topic)).expect("the topic is there"))
     }
 
-    fn log<T>(&self, topic: &str, partition: u32, change: impl FnOnce(&mut Log) -> T) -> T {
+    pub(super) fn log<T>(&self, topic: &str, partition: u32, change: impl FnOnce(&mut Log) -> T) -> T {
         change(self.state().log_mut(&topic_partition(topic, partition)).expect("the partition is there"))
     }
 

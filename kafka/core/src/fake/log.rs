@@ -78,6 +78,10 @@ pub(super) struct Log {
     pub(super) end: i64,
     /// The offset at which an open transaction started.
     pub(super) open_since: Option<i64>,
+    /// The same for the transactions of `whole_batches`, by producer.
+    pub(super) open_transactions: BTreeMap<i64, i64>,
+    /// Batches that are returned as they were appended, by their end offsets.
+    pub(super) whole_batches: BTreeMap<i64, crate::batch::Batch>,
     records: BTreeMap<i64, Arc<StoredRecord>>,
     /// Control records, with their producers.
     pub(super) controls: BTreeMap<i64, i64>,
@@ -110,6 +114,8 @@ impl Log {
             start: 0,
             end: 0,
             open_since: None,
+            open_transactions: BTreeMap::new(),
+            whole_batches: BTreeMap::new(),
             records,
             controls,
             markers: BTreeMap::new(),
@@ -126,7 +132,7 @@ impl Log {
     }
 
     pub(super) fn last_stable(&self) -> i64 {
-        self.open_since.map_or(self.end, |offset| offset.min(self.end))
+        self.open_transactions.values().copied().chain(self.open_since).fold(self.end, i64::min)
     }
 
     pub(super) fn append(&mut self, record: &Record<'_>) -> i64 {

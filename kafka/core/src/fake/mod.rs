@@ -26,6 +26,7 @@ mod offsets;
 mod sink;
 mod source;
 mod state;
+mod transactions;
 
 #[cfg(test)]
 mod admin_test;

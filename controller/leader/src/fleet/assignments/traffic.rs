@@ -109,7 +109,9 @@ fn traffic(context: &Context, meters: &Meters, under_way: &BTreeSet<Group>, now:
         let partition = candidate.partition.clone();
         let meter = meters.of(&partition);
         let has_cooled = |meter: &Meter| meter.epoch == candidate.epoch && meter.has_cooled(now, cool_down);
-        let may_move = candidate.desired == DesiredState::Run && candidate.pin.is_none();
+        let may_move = candidate.desired == DesiredState::Run
+            && candidate.pin.is_none()
+            && !inputs.iter().any(|input| input.undivided.contains(&candidate.partition.route));
         // Moving a stalled partition would help neither of the two workers.
         let is_free =
             meter.as_ref().is_some_and(has_cooled) && may_move && context.sessions.is_copying(session, &partition);

@@ -12,7 +12,7 @@ use crate::Checker;
 use crate::base::errors::RequestError;
 use crate::driver::scope::{CheckOutput, CheckScope, Purpose};
 use crate::routes::topics::{acls, markers, settings};
-use crate::routes::{coverage, fence, filters, groups, open_transactions, schemas, stranded, tombstones};
+use crate::routes::{coverage, fence, filters, groups, journal, open_transactions, schemas, stranded, tombstones};
 
 /// An `async fn(&CheckScope)`, for `status`, plans and switches. Its conditions replace the earlier ones with their codes and
 /// topics, so it also reports that all is well. It returns none for a purpose that it does not serve.
@@ -53,6 +53,7 @@ const CHECKS: &[Check] = &[
     at_switch!(source_replicas::check),
     at_switch!(purged_records::check),
     at_switch!(stranded::check, replaces: &[Code::StrandedRecords]),
+    at_switch!(journal::check, replaces: &[Code::NotConsistent]),
     always!(deleted_records::check),
     at_switch!(open_transactions::check, replaces: &[Code::BlockingTransaction]),
     at_switch!(tombstones::check, replaces: &[Code::StaleKeys, Code::KeysNotCompared]),

@@ -110,7 +110,7 @@ impl GroupsView {
     /// `None` if the route is gone or switched, or if no route syncs group offsets for its target topics.
     pub fn of(state: &State, incarnation: &Incarnation) -> Option<Self> {
         let name = &incarnation.0;
-        let route = current_route(state, incarnation)?;
+        let route = current_route(state, incarnation).filter(|route| !is_rolling_forward(route))?;
         let settings = &route.settings;
         let mut links = other_copies(state, name);
         links.retain(|link| link.own.has_started && link.own.phase.is_active());
@@ -182,7 +182,8 @@ impl GroupsView {
             let copy_epoch = row.facts.and_then(|facts| state.copy_epoch(&self.route, topic, facts));
             is_given_up || self.flows.topics.get(topic).is_some_and(|known| known.own.copy_epoch != copy_epoch)
         };
-        current_route(state, incarnation).is_some_and(|route| route.groups_at_target == self.groups_at_target)
+        current_route(state, incarnation)
+            .is_some_and(|route| route.groups_at_target == self.groups_at_target && !is_rolling_forward(route))
             && (state.revision() == self.revision || !state.topics_of(&self.route).any(is_outdated))
     }
 
@@ -279,6 +280,11 @@ impl GroupsView {
 pub(super) fn is_switching(route: &Route, topic: &TopicName) -> bool {
     let mut plans = route.switches.iter().map(|switch| &switch.plan);
     plans.any(|plan| plan.is_planned() && (plan.is_whole() || plan.topics.contains(topic)))
+}
+
+/// A consistent failover sets the offsets of its cut, which a sync would move ahead again.
+fn is_rolling_forward(route: &Route) -> bool {
+    route.settings.options.consistent && route.fails_over(&BTreeSet::new())
 }
 
 fn opposite_routes(state: &State, route: &Route) -> Arc<Vec<OppositeRoute>> {

@@ -8,6 +8,7 @@
 
 use std::ops::{ControlFlow, Range};
 
+use common::batch_filter::CopiedAhead;
 use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
 use common::origin_tag::OriginTag;
 use common::repair::is_repair;
@@ -121,7 +122,11 @@ fn count_batch(cursor: &mut Cursor, batch: &Batch, is_visible: bool, transform: 
         if cursor.records > 0 && !cursor.is_reverse_producer(header.producer) {
             cursor.reverse_producers.insert(0, header.producer);
         }
-    } else if is_visible && header.records > 0 && !cursor.is_reverse_producer(header.producer) {
+    } else if is_visible
+        && header.records > 0
+        && !cursor.is_reverse_producer(header.producer)
+        && !CopiedAhead::covers(&cursor.copied_ahead, header.producer, header.base_offset)
+    {
         cursor.records += records_from(batch, cursor.scanned, transform)?;
         cursor.until = header.next_offset();
         cursor.oldest_ms = Some(cursor.oldest_ms.unwrap_or(i64::MAX).min(header.max_timestamp));

@@ -72,6 +72,8 @@ impl State {
                     known.source_end = None;
                 }
                 cursor.awaits_count = is_failover && handed.is_compacted;
+                let mut pauses = self.routes[route].switches.iter().filter_map(|switch| switch.pause.as_ref());
+                cursor.copied_ahead = pauses.find_map(|pause| pause.copied_ahead.get(id)).cloned().unwrap_or_default();
                 handed.cursors.push(cursor);
             }
             topics.insert(name.clone(), handed);
@@ -204,7 +206,8 @@ impl State {
                 return None;
             }
             settings.tags_copies |= stranded.has_tagged_copies();
-            if settings.tags_copies || stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
+            let has_copies = |cursor: &Cursor| !cursor.reverse_producers.is_empty() || !cursor.copied_ahead.is_empty();
+            if settings.tags_copies || stranded.cursors.iter().any(has_copies) {
                 settings.engine = Engine::Batches;
             }
         }
@@ -311,8 +314,7 @@ fn first_cursor(
         Some(offset_syncs) if !is_clean => Some(BatchFilter {
             producers: vec![offset_syncs.producer],
             from_offset: offset_syncs.newest.target.saturating_add_unsigned(beyond),
-            end_offset: None,
-            origin: None,
+            ..BatchFilter::default()
         }),
         _ => None,
     };

@@ -109,6 +109,11 @@ impl State {
                 self.record_cutovers(&mut pause, cutovers);
                 Some(pause)
             }
+            (SwitchChange::CopyAhead { copied }, Some(mut pause)) => {
+                pause.copies_ahead = true;
+                pause.copied_ahead.extend(copied);
+                Some(pause)
+            }
             (SwitchChange::Drain, Some(pause)) if can_drain => {
                 self.undo_pause(stamp, name, &pause);
                 None

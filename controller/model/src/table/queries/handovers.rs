@@ -173,7 +173,8 @@ impl State {
             return None;
         }
         let cursor = self.recovered_cursor(id)?;
-        let filter = BatchFilter { end_offset: Some(cursor.until), ..cursor.reverse_filter() };
+        let copied_ahead = cursor.copied_ahead.clone();
+        let filter = BatchFilter { end_offset: Some(cursor.until), copied_ahead, ..cursor.reverse_filter() };
         let start = StartPosition::Offset(NextOffset(cursor.from));
         Some(Grant { start, filter: Some(Box::new(filter)), ..grant })
     }

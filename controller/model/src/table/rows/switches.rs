@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::batch_filter::CopiedAhead;
 use common::ids::{Revision, RoutePartition, TopicName};
 use common::offsets::NextOffset;
 use common::states::SwitchState;
@@ -27,6 +28,11 @@ pub struct SwitchPause {
     pub topics: BTreeSet<TopicName>,
     /// The target offsets at which the reverse route starts, by the names of the source topics.
     pub start_offsets: BTreeMap<RoutePartition, NextOffset>,
+    /// Whether a consistent failover may have copied records out of order, so that the route cannot continue. Since
+    /// data format 17.
+    pub copies_ahead: bool,
+    /// Those records, where the target is known to have them.
+    pub copied_ahead: BTreeMap<RoutePartition, Vec<CopiedAhead>>,
 }
 
 impl Switch {
@@ -38,6 +44,10 @@ impl Switch {
     pub fn partial_pause(&self) -> Option<&BTreeSet<TopicName>> {
         let topics = &self.pause.as_ref()?.topics;
         (self.plan.is_whole() && !topics.is_empty()).then_some(topics)
+    }
+
+    pub fn copies_ahead(&self) -> bool {
+        self.pause.as_ref().is_some_and(|pause| pause.copies_ahead)
     }
 
     pub fn start_offset(&self, partition: &RoutePartition) -> Option<NextOffset> {

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use common::batch_filter::BatchFilter;
+use common::batch_filter::{BatchFilter, CopiedAhead};
 use common::ids::{Partition, Revision, RouteName, TopicId, TopicName};
 use common::origin_tag::OriginTag;
 
@@ -84,6 +84,8 @@ pub struct Cursor {
     pub late_copies: Option<Box<BatchFilter>>,
     /// Set in a compacted topic from a failover until the first complete count. Since data format 17.
     pub awaits_count: bool,
+    /// The batches from `from` on that the target has nevertheless. Since data format 17.
+    pub copied_ahead: Vec<CopiedAhead>,
 }
 
 /// What the table knew of a partition at the switch.
@@ -119,6 +121,7 @@ pub struct SettledRange {
     pub until: i64,
     pub reverse_producers: Vec<i64>,
     pub reverse_tag: Option<OriginTag>,
+    pub copied_ahead: Vec<CopiedAhead>,
 }
 
 /// Marks an internal route that copies stranded records.
@@ -187,6 +190,7 @@ impl HandedTopic {
                     until: cursor.until,
                     reverse_producers: cursor.reverse_producers.clone(),
                     reverse_tag: cursor.reverse_tag,
+                    copied_ahead: cursor.copied_ahead.clone(),
                 });
             }
             cursor.settle();
@@ -205,6 +209,7 @@ impl HandedTopic {
             until: cursor.end.unwrap_or(i64::MAX),
             reverse_producers: cursor.reverse_producers.clone(),
             reverse_tag: cursor.reverse_tag,
+            copied_ahead: cursor.copied_ahead.clone(),
         };
         let ranges = (0..).zip(&self.cursors).map(range).collect();
         SettledRecords { topic: name.clone(), topic_id: self.source_topic_id, recovered_into: None, ranges }

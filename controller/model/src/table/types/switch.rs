@@ -1,7 +1,8 @@
 //! What the commands of a switch contain.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use common::batch_filter::CopiedAhead;
 use common::ids::{RouteName, RoutePartition, TopicName};
 use common::offsets::NextOffset;
 
@@ -75,6 +76,10 @@ pub enum SwitchChange {
     Drain,
     /// The first cutover of a partition is final.
     NoteCutovers(Vec<Cutover>),
+    /// A consistent failover is about to copy records out of order, or has copied these. Since data format 17.
+    CopyAhead {
+        copied: BTreeMap<RoutePartition, Vec<CopiedAhead>>,
+    },
 }
 
 /// Where the route ends in one partition, and the reverse route starts.

@@ -146,6 +146,9 @@ async fn check(
     let (engine, more) = engine?;
     settings.engine = engine;
     notes.extend(more);
+    if settings.options.consistent {
+        super::consistent::check_format(&leading.handle.state())?;
+    }
     let choices = defaults::choose(&mut settings, &open, &clusters, &leading.handle.state());
     let settings = settings::checked(settings.marked())?;
     settings::check_engine(route, &settings)?;

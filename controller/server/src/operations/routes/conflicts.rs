@@ -225,8 +225,8 @@ async fn check_writers(
 fn uninspected_sources(state: &State, settings: &RouteSettings) -> Vec<(ClusterConfig, Vec<RouteName>)> {
     let topology = Topology::of(state);
     let others = topology.routes_into(&settings.target).filter(|(_, other)| {
-        let keeps_offsets = settings.options.keeps_offsets() || other.settings.options.keeps_offsets();
-        keeps_offsets && !other.has_discovered_topics && !other.is_switched() && other.settings != *settings
+        let is_exclusive = settings.options.exclusive_flag().or(other.settings.options.exclusive_flag()).is_some();
+        is_exclusive && !other.has_discovered_topics && !other.is_switched() && other.settings != *settings
     });
     let mut by_source = BTreeMap::<_, Vec<RouteName>>::new();
     for (name, other) in others {

@@ -4,6 +4,7 @@ mod add;
 mod admission;
 mod checks;
 pub(crate) mod conflicts;
+mod consistent;
 mod defaults;
 pub(crate) mod engines;
 mod group;
@@ -39,8 +40,12 @@ pub async fn remove(server: &Server, request: v1::RemoveRouteRequest) -> Result<
     let handle = server.leading().await?.handle;
     fence::check_removal(&handle.state(), &route, None)?;
     let fenced = fence::clusters_of(&handle.state(), &route);
-    let command = Command::RemoveRoute { route, keep_offsets: request.keep_offsets };
+    let settings = handle.state().routes().get(&route).map(|row| row.settings.clone());
+    let command = Command::RemoveRoute { route: route.clone(), keep_offsets: request.keep_offsets };
     let mut reply = path_change::propose(server, parse::context(request.context)?, command, notes).await?;
+    if let Some(settings) = settings {
+        reply.notes.extend(consistent::delete_journal(server, &route, &settings).await);
+    }
     fence::settle(&handle, &fenced, &mut reply).await;
     Ok(reply)
 }
@@ -57,5 +62,6 @@ pub async fn resume(server: &Server, request: v1::ResumeRouteRequest) -> Result<
     let route: RouteName = parse::name(&request.name)?;
     let resumed = route.clone();
     server.read_table(move |leading| conflicts::check_resumed_route(&leading.handle.state(), &resumed)).await??;
+    super::switch::check_resumable(&server.leading().await?.handle.state(), &route)?;
     server.change(parse::context(request.context)?, Command::ResumeRoute { route }, Vec::new()).await
 }

@@ -17,7 +17,7 @@ use model::table::Command;
 use proto::v1;
 use tokio::time::Instant;
 
-use super::{check_new, check_update};
+use super::{check_new, check_update, consistent};
 use crate::base::{Leadership, Server, parse};
 use crate::status::stalls::{Stall, stall_conditions};
 use crate::views::current_conditions;
@@ -64,14 +64,15 @@ pub async fn plan(server: &Server, request: v1::PlanRouteRequest) -> Result<v1::
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes, &mut conditions);
     }
-    let (mut trial, advice, of_schemas, copies, checked, of_checks, of_producers) = tokio::join!(
+    let (mut trial, advice, of_schemas, copies, checked, of_checks, of_producers, of_transactions) = tokio::join!(
         try_filter(checker, sampler, topics.keys().cloned().collect()),
         speed_advice(server, view.clone(), topics.keys().cloned().collect()),
         schemas::plan(checker, &route, registries, &topics, received_at),
         copies,
         coverage::of_change(checker, &route, &settings),
         checks::for_plan(checker, &view, &topics, &earlier),
-        fence::check_producers(checker, &view, config, &topics)
+        fence::check_producers(checker, &view, config, &topics),
+        consistent::advice(server, &view, &topics)
     );
     let checked = checked?;
     conditions.extend(checked.conditions);
@@ -86,6 +87,7 @@ pub async fn plan(server: &Server, request: v1::PlanRouteRequest) -> Result<v1::
     conditions.extend(of_schemas);
     conditions.extend(of_checks?);
     conditions.extend(of_producers);
+    conditions.extend(of_transactions);
     leader::routes::topics::settings::drop_gaps_of_held(&mut conditions, &earlier);
     let mut conditions = refresh(earlier, conditions);
     stalls.retain(|stall| topics.contains_key(&stall.topic) && (is_unchanged || !stall.reason.heals()));

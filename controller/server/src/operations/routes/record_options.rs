@@ -37,7 +37,7 @@ pub fn check(options: &RouteOptions) -> Result<(), RequestError> {
     ];
     match mistakes.into_iter().find(|(is_made, _)| *is_made) {
         Some((_, text)) => Err(RequestError::Invalid(text.to_owned())),
-        None => Ok(()),
+        None => super::consistent::check_options(options),
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::checks::{admit, compare, covered, unserved};
 use super::engines::{self, TargetTopics};
-use super::{conflicts, defaults, path_change, record_options, recover, rolling_limits, settings};
+use super::{conflicts, consistent, defaults, path_change, record_options, recover, rolling_limits, settings};
 use crate::base::{Server, parse};
 use crate::operations::fence;
 
@@ -45,6 +45,11 @@ pub async fn update(server: &Server, request: v1::UpdateRouteRequest) -> Result<
         coverage = summary;
     }
     let mut reply = path_change::propose(server, context, command.clone(), notes).await?;
+    if let Command::UpdateRoute { route, from, to, .. } = &command
+        && !to.options.consistent
+    {
+        reply.notes.extend(consistent::delete_journal(server, route, from).await);
+    }
     if let Command::UpdateRoute { route, from, to, .. } = command
         && to.options.keeps_offsets()
         && (!from.options.keeps_offsets() || from.filter != to.filter)
@@ -128,6 +133,10 @@ pub async fn check_update(server: &Server, request: v1::UpdateRouteRequest) -> R
             "earlier copies keep their offsets, and partitions wait while their targets catch up; to see how long: {}",
             command!("replisome route plan {}", route)
         ));
+    }
+    if to.options.consistent && !from.options.consistent {
+        consistent::check_format(&leading.handle.state())?;
+        conflicts::check_identical(server, &route, &to, &unmatched | &renamed).await?;
     }
     if from.restarts_for(&to) {
         notes.push("its partitions restart at their committed offsets".to_owned());

@@ -26,11 +26,11 @@ use super::cutover::{self, Scope};
 use super::handover::{self, Handover};
 use super::moved_groups::MovedGroups;
 use super::step::{Execution, StepRequest};
-use super::{fence, marks};
+use super::{fence, marks, roll_forward};
 use crate::base::Server;
 
 /// Why a step ends before the handover.
-enum Interruption {
+pub(super) enum Interruption {
     /// Without an obstacle, the next step can follow at once.
     StaysPaused(Option<Obstacle>),
     Failed(RequestError),
@@ -66,6 +66,7 @@ impl Execution<'_> {
 
     /// Returns notes.
     async fn try_complete(&mut self, observed: &mut Observation) -> Result<Vec<String>, Interruption> {
+        self.roll_forward().await?;
         self.store_cutovers().await?;
         self.count_loss(observed)?;
         let topics = self.named_topics()?;
@@ -73,7 +74,7 @@ impl Execution<'_> {
         if let Some(why) = cutover::commit(self.server, &self.switch, &handover).await? {
             return Err(Obstacle::WaitingFor(why).into());
         }
-        Ok(self.hand_over(handover, &topics, observed).await?)
+        self.hand_over(handover, &topics, observed).await
     }
 
     /// Succeeds only if the table has had them all before this step.
@@ -154,11 +155,11 @@ impl Execution<'_> {
 
     /// Changes both routes. What follows cannot fail the switch, and only adds notes.
     async fn hand_over(
-        &self,
+        &mut self,
         Handover { command, mut notes, .. }: Handover,
         topics: &BTreeSet<TopicName>,
         observed: &mut Observation,
-    ) -> Result<Vec<String>, RequestError> {
+    ) -> Result<Vec<String>, Interruption> {
         let handle = &self.leading.handle;
         let StepRequest { route, context, .. } = self.request;
         let checker = self.server.checker().await?;
@@ -168,6 +169,7 @@ impl Execution<'_> {
             notes.push("the earlier switch is adopted; the reverse route and all groups keep their offsets".into());
         } else {
             notes.extend(take_back(&checker, route, &self.switch).await);
+            self.commit_offsets_of_cut().await?;
         }
         let moved_groups = MovedGroups::of(handle, route, &self.switch.plan, observed);
         let mut timestamps = Exchange::of(&checker, route, topics).await;
@@ -239,6 +241,7 @@ pub async fn ended(server: &Server, handle: &LeaderHandle, request: &StepRequest
     if let Some(timestamps) = Exchange::of(&checker, &request.route, &request.topics).await {
         done.notes = timestamps.apply_to_target(&checker).await;
     }
+    done.notes.extend(roll_forward::recorded_verdict(&handle.state(), &request.route));
     Ok(fence::once_open(handle, &request.route, &request.topics, done).await)
 }
 

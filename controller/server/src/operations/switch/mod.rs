@@ -3,6 +3,7 @@
 //! ```text
 //!   AdvanceSwitch, or `detached` ──> step ──> pause, drain ────────────────────────────> table
 //!                                      └────> completion: cutover, then handover ──────> table
+//!                                                  └─> roll_forward: first, in a consistent failover
 //!                                      └────> rolling: the same, for a rolling start ──> table
 //!                                      └────> fence: closes the source, and waits until the target is open
 //!   CheckSwitch ──> dry_run: the same observation and checks as a step
@@ -21,6 +22,7 @@ mod handover;
 pub(crate) mod join;
 mod marks;
 mod moved_groups;
+mod roll_forward;
 mod rolling;
 mod step;
 
@@ -89,6 +91,11 @@ async fn validity(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Resu
         Mismatch::NotFound(text) => RequestError::NotFound(text),
         Mismatch::Conflict(text) => RequestError::Conflict(text),
     })
+}
+
+/// See `request::check_resumable`.
+pub fn check_resumable(state: &State, route: &RouteName) -> Result<(), RequestError> {
+    request::check_resumable(route, lookup::route(state, route)?).map_err(RequestError::Conflict)
 }
 
 fn final_state(plan: &SwitchPlan) -> SwitchState {
@@ -169,6 +176,7 @@ pub async fn cancel(
     for run in &runs {
         locks.push(run.work.lock().await);
     }
+    check_resumable(&leading.handle.state(), &route)?;
     let mut reply = server
         .change(context, Command::CancelSwitch { route: route.clone(), topics: topics.clone() }, Vec::new())
         .await?;

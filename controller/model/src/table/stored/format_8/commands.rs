@@ -104,7 +104,7 @@ choices! {
     SwitchChange as SwitchChange { change: switch_change::Change }
     flags { Pause, Drain }
     values { NoteCutovers }
-    fields { PauseTopics as PauseTopics { topics } }
+    fields { PauseTopics as PauseTopics { topics }, CopyAhead as CopyAhead { copied } }
 }
 
 choices! {

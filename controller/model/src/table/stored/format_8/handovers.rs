@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::batch_filter::BatchFilter;
+use common::batch_filter::{BatchFilter, CopiedAhead};
 use common::ids::TopicName;
 use proto::store as m;
 
@@ -17,12 +17,13 @@ messages! {
     HandedTopic as HandedTopic { target, source_topic_id, is_missing, is_returned, loss, cursors, is_compacted };
     Cursor as Cursor {
         unconfirmed, from, until, scanned, end, records, is_upper_bound, oldest_ms, reverse_producers, reverse_sequence,
-        late_copies, reverse_tag, awaits_count,
+        late_copies, reverse_tag, awaits_count, copied_ahead,
     };
     LastKnown as LastKnown { acked_offset, source_end, offset_syncs as trail, sequence, is_clean, rolling_until };
-    BatchFilter as BatchFilter { producers, from_offset, end_offset, origin };
+    BatchFilter as BatchFilter { producers, from_offset, end_offset, origin } + copied_ahead;
+    CopiedAhead as CopiedAhead { producer, until };
     SettledRecords as SettledRecords { topic, topic_id, recovered_into, ranges };
-    SettledRange as SettledRange { partition, from, until, reverse_producers, reverse_tag };
+    SettledRange as SettledRange { partition, from, until, reverse_producers, reverse_tag, copied_ahead };
     Recovers as Recovers { route, handover };
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::batch_filter::CopiedAhead;
 use common::config::ClientProperties;
 use common::ids::{
     ClusterName, ControllerEpoch, Epoch, FleetId, FleetIncarnation, MemberName, Partition, PoolName, Revision,
@@ -278,6 +279,7 @@ maps! {
     BTreeMap<TopicName, i64> as OwnTopic { topic, end_offsets },
     BTreeMap<String, String> as Property { key, value },
     BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },
+    BTreeMap<RoutePartition, Vec<CopiedAhead>> as PartitionCopiedAhead { partition, producers },
     BTreeMap<Partition, i64> as FirstCopy { partition, target_offset },
     BTreeMap<Partition, i64> as CopiesUntil { partition, target_offset },
     BTreeMap<Partition, Vec<i64>> as PartitionProducers { partition, producers },

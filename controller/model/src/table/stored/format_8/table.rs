@@ -31,7 +31,7 @@ messages! {
     };
     Rolling as Rolling { reverse_route as back, topics, is_whole, started_ms, started_by, started, own_topics };
     Switch as SwitchInProgress { id, plan, started_ms, started_by, pause };
-    SwitchPause as SwitchPause { route, topics, start_offsets };
+    SwitchPause as SwitchPause { route, topics, start_offsets, copies_ahead, copied_ahead };
     Topic as Topic {
         target, by_name, start, paused, paused_partitions, facts, waiting, extra_partitions as beyond, leaving,
         accepting, switched,
