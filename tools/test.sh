@@ -114,6 +114,7 @@ long_in_background() { # [COMMAND...]
   simulation_section "simulation" within 40m "$simulation" --seed "$seed" --seeds 100 --twice-each 20
   simulation_section "simulated switches" within 30m "$simulation" --seed $((2000000 + seed)) --seeds 300 --twice-each 20
   simulation_section "simulated rolling switches" within 30m "$simulation" --seed $((3000000 + seed)) --seeds 100 --twice-each 20
+  simulation_section "simulated consistent failovers" within 30m "$simulation" --seed $((4000000 + seed)) --seeds 100 --twice-each 20
   "$@"
   printf '\n=== the work in the background has ended\n'
   print_times

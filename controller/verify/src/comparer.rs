@@ -24,6 +24,7 @@ use logs::compare::key_table::KeyTable;
 use logs::compare::keys::KeyComparison;
 use logs::compare::{CopiedPartition, Log, TimeLookup};
 use logs::translation::offset::{SourceOffset, TargetOffset, TypedSync, untyped};
+use proto::v1::Engine;
 
 use super::compare::{AlignedPosition, Bounds, Compared, MayLack, compare, compare_by_offset, compare_shared};
 use super::feed::PartitionFeed;
@@ -282,6 +283,7 @@ impl<'a> Comparer<'a> {
             may_lack: extent.may_lack,
             keeps_offsets: self.plan.options.keeps_offsets(),
             is_source_hidden: extent.is_source_hidden,
+            has_computed_copies: self.plan.replies.route.engine() == Engine::Batches,
         };
         let source = self.log(Side::Source, job, extent);
         let target = self.log(Side::Target, job, extent);

@@ -72,6 +72,7 @@ fn differences(source: &str, target: &str) -> Vec<Kind> {
         may_lack: MayLack::default(),
         keeps_offsets: false,
         is_source_hidden: false,
+        has_computed_copies: false,
     };
     let compared = compare(&mut feed, bounds).now_or_never().unwrap().unwrap();
     compared.differences.iter().map(|difference| difference.kind).collect()

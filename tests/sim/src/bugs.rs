@@ -8,13 +8,13 @@ use std::thread;
 use common::bug::Bug;
 
 use crate::batch::Batch;
-use crate::scenario::{ROLLING_FROM, SWITCH_FROM};
+use crate::scenario::{CONSISTENT_FROM, ROLLING_FROM, SWITCH_FROM};
 
 /// The distance between the first seeds of two searches for a bug.
 const SEARCH_DISTANCE: u64 = 1_000;
 /// The maximum number of seeds per search.
 const SEEDS_MAX: u64 = 100;
-/// The simulation has no consumer groups and no schema registries.
+/// The simulation does not judge the regular sync of groups, and has no schema registries.
 const NOT_SIMULATED: [Bug; 2] = [Bug::GroupAhead, Bug::BareSchemaId];
 
 /// The results for one bug.
@@ -52,6 +52,7 @@ impl Hunt {
         let scenario_from = match bug {
             Bug::SwitchAtCurrentEnd | Bug::SwitchUnconfirmed => SWITCH_FROM,
             Bug::UntaggedSuccessor => ROLLING_FROM,
+            Bug::WholeAtMarker | Bug::UnclosedCut => CONSISTENT_FROM,
             _ => 0,
         };
         let find = |search: u64| {

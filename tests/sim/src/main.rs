@@ -27,6 +27,7 @@ mod dice;
 mod disk;
 mod faults;
 mod hosts;
+mod ledger;
 mod links;
 mod orders;
 mod pools;
@@ -59,7 +60,8 @@ use run::Run;
 fault never had an effect, or too few seeds are valid runs; 2 wrong command line."
 )]
 struct Args {
-    /// The seed, or the first seed; seeds from 2000000 on simulate a switch, and from 3000000 on a rolling one
+    /// The seed, or the first seed; seeds from 2000000 on simulate a switch, from 3000000 on a rolling one, and from
+    /// 4000000 on a consistent failover
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Run this number of seeds, each in its own process; without it, run one seed in this process
@@ -82,7 +84,7 @@ struct Args {
     #[cfg(feature = "bugs")]
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..), requires = "bugs")]
     searches: u8,
-    /// Print all events to stderr
+    /// Print all events to stderr, with the log messages that `RUST_LOG` selects
     #[arg(long, conflicts_with = "seeds")]
     trace: bool,
     /// Print the report as JSON
@@ -103,6 +105,10 @@ fn main() -> ExitCode {
     }
     let _clocks = SimClocksGuard::init();
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(args.seed));
+    if args.trace {
+        let filter = tracing_subscriber::EnvFilter::from_default_env();
+        tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
+    }
     let report = Run::new(args.seed, args.trace).finish();
     match args.json {
         true => println!("{}", serde_json::to_string(&report).expect("a report is plain")),

@@ -7,7 +7,7 @@ use common::reason::Reason;
 use model::table::{PartitionRow, State};
 
 use crate::dice::Dice;
-use crate::hosts::requests::Request;
+use crate::hosts::requests::{Promises, Request};
 use crate::pools::Pools;
 use crate::scenario::Scenario;
 use crate::site::Site;
@@ -32,13 +32,15 @@ impl Orders {
         let clusters = clusters.into_iter().map(|name| Request::AddCluster { name });
         let route = |name, include| {
             let (pool, engine) = (pools.of_route(name), pools.engine_of(name));
-            Request::AddRoute { name, include, pool, engine, keeps_offsets: pools.keeps_offsets }
+            let promises =
+                Promises { keeps_offsets: pools.keeps_offsets, is_consistent: scenario == Scenario::Consistent };
+            Request::AddRoute { name, include, pool, engine, promises }
         };
         let routes = ROUTES.iter().map(|(name, include)| route(name, include));
         let flags = FLAGS.iter().map(|name| route(name, "nothing"));
         match scenario {
             Scenario::Faults => clusters.chain(routes).chain(flags).collect(),
-            Scenario::Switch | Scenario::Rolling => clusters.chain(routes.take(1)).collect(),
+            Scenario::Switch | Scenario::Rolling | Scenario::Consistent => clusters.chain(routes.take(1)).collect(),
         }
     }
 

@@ -36,7 +36,7 @@ pub const ALL_IDENTICAL_FROM: u64 = 1_000_000;
 impl Pools {
     /// Draws the number of pools.
     pub fn new(world: &World) -> Self {
-        if world.scenario() == Scenario::Rolling {
+        if matches!(world.scenario(), Scenario::Rolling | Scenario::Consistent) {
             return Self { are_two: false, batches: [true; 2], keeps_offsets: false };
         }
         let mut dice = world.dice("pools");

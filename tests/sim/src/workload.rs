@@ -28,7 +28,7 @@ const GROWS_AT: Duration = Duration::from_secs(14);
 pub struct Workload {
     brokers: Arc<Brokers>,
     dice: Dice,
-    topics: Vec<(String, u32)>,
+    pub topics: Vec<(String, u32)>,
     due: Duration,
     will_grow: bool,
     has_foreign_producer: bool,
@@ -58,6 +58,9 @@ impl Workload {
                 lock(&brokers.copies).skipped(&place(name, 1), start);
             }
         }
+        // There, the ledger writes to the source.
+        let is_ledger = brokers.world.scenario() == Scenario::Consistent;
+        let moved = topics.iter().filter(|_| is_ledger).map(|(name, _)| (name.clone(), Vec::new())).collect();
         Self {
             brokers: brokers.clone(),
             dice,
@@ -66,7 +69,7 @@ impl Workload {
             will_grow: !switches,
             has_foreign_producer: keeps_offsets && !switches,
             unused,
-            moved: BTreeMap::new(),
+            moved,
             rate: RATE,
         }
     }

@@ -1,14 +1,15 @@
 //! Simulates a few fleets: no invariant may be violated, and a repeated seed must give the same result. `make test-long`
 //! runs a hundred, and checks that each kind of fault has an effect.
 //!
-//! The seeds start at `REPLISOME_TEST_SEED` (default 1), and those with a switch that far behind `SWITCH_FROM` or
-//! `ROLLING_FROM`.
+//! The seeds start at `REPLISOME_TEST_SEED` (default 1), and those with a switch that far behind the first seed of
+//! their scenario.
 
 use std::process::{Command, Stdio};
 
 /// As in `src/scenario.rs`.
 const SWITCH_FROM: u64 = 2_000_000;
 const ROLLING_FROM: u64 = 3_000_000;
+const CONSISTENT_FROM: u64 = 4_000_000;
 
 #[test]
 fn seeds_violate_no_invariant_and_are_deterministic() {
@@ -23,6 +24,11 @@ fn interrupted_switches_violate_no_invariant_and_are_deterministic() {
 #[test]
 fn rolling_switches_violate_no_invariant_and_are_deterministic() {
     simulate(ROLLING_FROM + first_seed(), "2");
+}
+
+#[test]
+fn consistent_failovers_violate_no_invariant_and_are_deterministic() {
+    simulate(CONSISTENT_FROM + first_seed(), "3");
 }
 
 fn first_seed() -> u64 {

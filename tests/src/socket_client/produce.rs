@@ -5,7 +5,13 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, ProduceRequest};
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, ProduceRequest,
+    TxnOffsetCommitRequest,
+};
 use kafka_protocol::records::{self, Compression, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
 
 use super::{PerPartition, SocketClient, by_topic, first_error, text};
@@ -46,10 +52,49 @@ impl SocketClient {
         if batches.is_empty() {
             return PerPartition::new();
         }
-        self.add_to_transaction(producer, batches.keys().cloned());
-        let ends = self.produce_as(Some(&mut *producer), batches);
+        let ends = self.produce_in_transaction(producer, batches);
         self.end_transaction(producer, true);
         ends
+    }
+
+    /// The same, but the transaction stays open.
+    pub fn produce_in_transaction(
+        &self,
+        producer: &mut TransactionalProducer,
+        batches: PerPartition<Batch>,
+    ) -> PerPartition<i64> {
+        self.add_to_transaction(producer, batches.keys().cloned());
+        self.produce_as(Some(producer), batches)
+    }
+
+    /// Adds the offset of a group without members to the open transaction.
+    pub fn commit_in_transaction(
+        &self,
+        producer: &TransactionalProducer,
+        group: &str,
+        (topic, partition): (&str, i32),
+        offset: i64,
+        metadata: &str,
+    ) {
+        let request = AddOffsetsToTxnRequest::default()
+            .with_transactional_id(text(&producer.transactional_id))
+            .with_producer_id(producer.id.into())
+            .with_producer_epoch(producer.epoch)
+            .with_group_id(text(group));
+        self.call(2, &request, |response| response.error_code);
+        let partition = TxnOffsetCommitRequestPartition::default()
+            .with_partition_index(partition)
+            .with_committed_offset(offset)
+            .with_committed_metadata(Some(text(metadata)));
+        let request = TxnOffsetCommitRequest::default()
+            .with_transactional_id(request.transactional_id)
+            .with_producer_id(request.producer_id)
+            .with_producer_epoch(request.producer_epoch)
+            .with_group_id(request.group_id)
+            .with_topics(vec![
+                TxnOffsetCommitRequestTopic::default().with_name(text(topic)).with_partitions(vec![partition]),
+            ]);
+        self.call(2, &request, |response| response.topics[0].partitions[0].error_code);
     }
 
     /// Writes records of one partition as one batch, with any timestamps. Of headers with the same key, only the last counts.
@@ -116,12 +161,21 @@ impl SocketClient {
 
     /// Returns before the markers are written; see [`Self::await_markers`].
     pub fn end_transaction(&self, producer: &TransactionalProducer, commits: bool) {
+        self.send_end(2, producer, commits);
+    }
+
+    /// The same with transactions version 2, whose markers have the next epoch.
+    pub fn end_transaction_version_2(&self, producer: TransactionalProducer, commits: bool) {
+        self.send_end(5, &producer, commits);
+    }
+
+    fn send_end(&self, version: i16, producer: &TransactionalProducer, commits: bool) {
         let request = EndTxnRequest::default()
             .with_transactional_id(text(&producer.transactional_id))
             .with_producer_id(producer.id.into())
             .with_producer_epoch(producer.epoch)
             .with_committed(commits);
-        self.call(2, &request, |response| response.error_code);
+        self.call(version, &request, |response| response.error_code);
     }
 
     fn produce_as(

@@ -9,6 +9,7 @@ mod audit;
 mod broker_outages;
 mod cluster_check;
 mod conditions;
+mod consistent;
 mod console;
 mod controller_membership;
 mod controller_storage;

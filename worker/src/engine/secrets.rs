@@ -90,7 +90,14 @@ mod tests {
         let engine = common::config::Engine::default();
         let status_map = Arc::default();
         let is_replaced = Arc::default();
-        let layout = Layout { source: cluster("source"), target: cluster("target"), engine, lanes: 1, bytes: 1 };
+        let layout = Layout {
+            source: cluster("source"),
+            target: cluster("target"),
+            engine,
+            consistent: None,
+            lanes: 1,
+            bytes: 1,
+        };
         assert!(SecretsWatch::new(&clients, &layout, &is_replaced, &status_map).is_none(), "there are no secrets");
         source.set_secrets(Some(1));
         let (sender, mut watch) =

@@ -110,6 +110,11 @@ pub fn plan(input: &PlanInput) -> Plan {
     let mut shifting = placing.shift();
     release_optional(&mut plan, &mut shifting, input.budget.min(wave));
     plan.is_uneven = shifting.are_uneven();
+    for step in plan.moves.iter_mut().filter(|step| step.cause == Cause::Pinned) {
+        if input.undivided.contains(&step.partition.route) {
+            step.cause = Cause::Undivided;
+        }
+    }
     plan.moves.sort_by_cached_key(|step| step.partition.clone());
     plan
 }
@@ -162,7 +167,7 @@ impl<'a> Sorting<'a> {
         // An undivided route copies nothing until it is together, so its moves wait for no wave.
         let is_undivided = input.undivided.contains(&candidate.partition.route);
         if is_undivided && candidate.desired == DesiredState::Run && self.belongs_elsewhere(candidate, session) {
-            return Some(Cause::Pinned);
+            return Some(Cause::Undivided);
         }
         if candidate.desired == DesiredState::Run && self.wave > 0 && self.belongs_elsewhere(candidate, session) {
             self.wave -= 1;

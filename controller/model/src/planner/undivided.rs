@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use common::ids::SessionId;
 
 use super::input::{Candidate, Place, PlanInput};
+use crate::table::Cause;
 
 /// The input with all partitions of each undivided route pinned to its session.
 pub(super) fn with_pins(input: &PlanInput) -> Cow<'_, PlanInput> {
@@ -25,7 +26,9 @@ pub(super) fn with_pins(input: &PlanInput) -> Cow<'_, PlanInput> {
         let is_working = |session: &SessionId| counts.contains_key(session);
         // An operator who pins or moves one partition moves them all.
         let chosen = partitions.iter().filter_map(|one| one.pin).find(is_working);
-        let sent = partitions.iter().filter_map(|one| Some(one.destination?.0)).find(is_working);
+        let destinations = || partitions.iter().filter_map(|one| one.destination).filter(|(to, _)| is_working(to));
+        let sent = destinations().find(|(_, cause)| *cause == Cause::Operator).map(|(to, _)| to);
+        let returned = destinations().next().map(|(to, _)| to);
         let mut owned = BTreeMap::<SessionId, usize>::new();
         for session in partitions.iter().filter_map(|one| owner(one)).filter(is_working) {
             *owned.entry(session).or_default() += 1;
@@ -35,7 +38,9 @@ pub(super) fn with_pins(input: &PlanInput) -> Cow<'_, PlanInput> {
         let least_full = input.working().min_by_key(|(session, weight)| {
             (counts[session] + partitions.len() as u64) * 1_000_000 / u64::from(weight.number())
         });
-        let Some(home) = chosen.or(sent).or(current).or(least_full.map(|(session, _)| session)) else { continue };
+        let Some(home) = chosen.or(sent).or(current).or(returned).or(least_full.map(|(session, _)| session)) else {
+            continue;
+        };
         *counts.entry(home).or_default() += (partitions.len() - owned.get(&home).unwrap_or(&0)) as u64;
         partitions.iter_mut().for_each(|one| one.pin = Some(home));
     }
@@ -44,4 +49,38 @@ pub(super) fn with_pins(input: &PlanInput) -> Cow<'_, PlanInput> {
 
 fn owner(candidate: &Candidate) -> Option<SessionId> {
     if let Place::On(session) = candidate.place { Some(session) } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::super::properties_test::{fresh, partition, settle, settled_with_pins};
+    use super::*;
+
+    fn owners(input: &PlanInput) -> BTreeSet<Option<SessionId>> {
+        input.partitions.iter().map(owner).collect()
+    }
+
+    proptest! {
+        #![proptest_config(seeded::cases(100))]
+
+        #[test]
+        fn a_route_comes_together_and_stays_together(mut input in settled_with_pins(), loses_owner: bool) {
+            input.undivided.insert(partition(0, 0).route);
+            input.partitions.push(fresh(partition(8, 0)));
+            let mut input = settle(input);
+            let [Some(home)] = Vec::from_iter(owners(&input))[..] else { panic!("{input:?}") };
+            input.partitions.push(fresh(partition(9, 0)));
+            if loses_owner && input.sessions.len() > 1 {
+                input.sessions.remove(&home);
+                input.partitions.iter_mut().for_each(|one| one.place = fresh(partition(0, 0)).place);
+                prop_assert!(matches!(Vec::from_iter(owners(&settle(input)))[..], [Some(_)]));
+            } else {
+                prop_assert_eq!(owners(&settle(input)), BTreeSet::from([Some(home)]));
+            }
+        }
+    }
 }

@@ -7,6 +7,7 @@ use super::*;
 
 const ALL: Bounds = Bounds {
     is_source_hidden: false,
+    has_computed_copies: true,
     copied_until: SourceOffset::MAX,
     source_start: SourceOffset::new(0),
     target_start: TargetOffset::new(0),
@@ -26,6 +27,7 @@ struct Logs {
     has_gap: bool,
     read_of_target: Vec<Batch>,
     rereads: Cell<usize>,
+    stranded: Option<(Side, Range<i64>)>,
 }
 
 impl Feed for Logs {
@@ -44,6 +46,10 @@ impl Feed for Logs {
 
     fn take_gap(&mut self) -> bool {
         std::mem::take(&mut self.has_gap)
+    }
+
+    fn is_stranded(&self, side: Side, _: i64, offset: i64) -> bool {
+        self.stranded.as_ref().is_some_and(|(at, offsets)| *at == side && offsets.contains(&offset))
     }
 }
 
@@ -300,4 +306,22 @@ fn the_copies_of_two_owners_that_write_in_turns_are_only_duplicates() {
     assert_eq!((found.equal, kinds), (30, vec![(Kind::Duplicate, 2); 5]));
     let reverse = compared(twice(), log(0, 2, 0..30), Bounds { has_source_duplicates: true, ..ALL });
     assert_eq!((reverse.equal, reverse.differences), (30, vec![]));
+}
+
+#[test]
+fn records_that_an_application_writes_again_after_a_failover_are_no_copies_of_the_stranded_ones() {
+    let by = |producer: i64, mut batches: VecDeque<Batch>| {
+        batches.iter_mut().for_each(|batch| batch.header.producer = producer);
+        batches
+    };
+    let copier = common::offset_syncs::computed_producer_id("a route");
+    for (size, side) in [(10, Side::Source), (7, Side::Source), (10, Side::Target), (7, Side::Target)] {
+        let old = [by(1, log(0, 10, 0..30)), by(copier, log(30, size, 20..50))];
+        let new = [by(copier, log(0, 10, 0..20)), by(2, log(20, size, 20..50))];
+        let sides = if side == Side::Source { [old, new] } else { [new, old] };
+        let [source, target] = sides.map(|parts| parts.into_iter().flatten().collect());
+        let mut logs = Logs { source, target, stranded: Some((side, 20..30)), ..Logs::default() };
+        let found = compare(&mut logs, ALL).now_or_never().unwrap().unwrap();
+        assert_eq!((found.equal, found.stranded, found.differences), (50, 10, vec![]));
+    }
 }

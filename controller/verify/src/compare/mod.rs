@@ -18,6 +18,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
 use common::by_side::BySide;
+use common::offset_syncs::is_computed;
 use common::reason::Side;
 use kafka_core::batch::{Batch, Damaged, HEADER_BYTES};
 use kafka_core::error::{Error, ErrorKind};
@@ -191,6 +192,8 @@ pub struct Bounds {
     pub keeps_offsets: bool,
     /// Whether an open transaction at the source hides records that the target has.
     pub is_source_hidden: bool,
+    /// Whether copies can be told from other records by their producer ids.
+    pub has_computed_copies: bool,
 }
 
 /// Whether a side may lack the first records of the other one.
@@ -214,6 +217,7 @@ pub async fn compare(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, E
         may_lack: bounds.may_lack,
         keeps_offsets: bounds.keeps_offsets,
         is_source_hidden: bounds.is_source_hidden,
+        has_computed_copies: bounds.has_computed_copies,
         expects_duplicates: BySide { source: bounds.has_source_duplicates, target: bounds.passed_from.is_some() },
     };
     while comparer.step().await? {
@@ -274,6 +278,7 @@ struct Comparer<'a, F> {
     may_lack: MayLack,
     keeps_offsets: bool,
     is_source_hidden: bool,
+    has_computed_copies: bool,
     expects_duplicates: BySide<bool>,
 }
 
@@ -287,7 +292,10 @@ impl<F: Feed> Comparer<'_, F> {
         match (self.source.items.front(), self.target.items.front()) {
             (None, None) => Ok(false),
             (None, Some(_)) if self.is_source_hidden => Ok(false),
-            (Some(here), Some(there)) if here.matches(there) => {
+            (Some(here), Some(there))
+                if here.matches(there)
+                    && !self.is_redone((here.producer, here.offset), (there.producer, there.offset)) =>
+            {
                 self.past.push(*there);
                 self.count((here.offset, there.offset), 1);
                 self.source.pop();
@@ -351,6 +359,14 @@ impl<F: Feed> Comparer<'_, F> {
         self.feed.is_stranded(side, item.producer, item.offset)
     }
 
+    /// Whether one of two equal records is stranded, and an application has written the other one after the failover.
+    /// That one has a copy of its own. Each is given by its producer id and its offset.
+    fn is_redone(&self, here: (i64, i64), there: (i64, i64)) -> bool {
+        let is_original = |(producer, _)| self.has_computed_copies && producer >= 0 && !is_computed(producer);
+        let is_stranded = |side, (producer, offset)| self.feed.is_stranded(side, producer, offset);
+        is_stranded(Side::Source, here) && is_original(there) || is_stranded(Side::Target, there) && is_original(here)
+    }
+
     /// Compares whole batches. Returns whether they are the same.
     async fn step_by_batch(&mut self) -> Result<bool, Error> {
         let batches = BySide { source: self.take(Side::Source).await?, target: self.take(Side::Target).await? };
@@ -359,6 +375,8 @@ impl<F: Feed> Comparer<'_, F> {
             && here.header.base_offset >= self.starts.source
             && there.header.base_offset >= self.starts.target
             && are_same(here, there)
+            && let [one, other] = [here, there].map(|batch| (batch.header.producer, batch.header.base_offset))
+            && !self.is_redone(one, other)
         {
             self.count((here.header.base_offset, there.header.base_offset), here.header.records.unsigned_abs().into());
             self.past.push_batch(there)?;

@@ -26,7 +26,7 @@ impl FakeCluster {
     pub fn append_marker(&self, topic: &str, partition: u32, (producer, epoch): (i64, i16), is_committed: bool) {
         self.log(topic, partition, |log| {
             if let Some(first) = log.open_transactions.remove(&producer).filter(|_| !is_committed) {
-                log.aborted.push((first..log.end + 1, producer));
+                log.aborted.push((first..log.end, producer));
             }
             log.append_batch(TRANSACTIONAL | CONTROL, (producer, epoch), &[(&[0, 0, 0, is_committed.into()], &[0; 6])]);
         });

@@ -6,7 +6,7 @@ use replisome_tests::proxy::Profile;
 use replisome_tests::random::Random;
 
 use super::choices::Choice::*;
-use super::choices::{BLOCK, Choices, PURGES};
+use super::choices::{BLOCK, Choice, Choices, PURGES};
 use super::filter;
 use super::mistakes::Mistake::{CommaList, MisspeltGroup, RenameRoute, SplitRoute};
 use super::mistakes::REDEPLOYMENTS;
@@ -313,10 +313,40 @@ impl Choices {
             if self.seed.is_multiple_of(3) && !self.makes_any(REDEPLOYMENTS) {
                 flags.push("--existing-copies copy-again".to_owned());
             }
+            // It must change nothing for a migration either.
+            if self.seed % 2 == 1 && !self.has_any(NOT_CONSISTENT) {
+                flags.push("--consistent on".to_owned());
+            }
         }
         flags
     }
 }
+
+/// What `--consistent on` refuses. An open transaction would hold back the other partitions, which the model does not know.
+const NOT_CONSISTENT: &[Choice] = &[
+    Aggregate,
+    BothDirections,
+    Identical,
+    Provenance,
+    EngineRecords,
+    FollowPurge,
+    Purge,
+    PurgeUncopied,
+    KeepHeader,
+    DropHeader,
+    KeepKey,
+    DropKey,
+    DropTombstones,
+    TranslateValues,
+    TranslateKeys,
+    OtherSubject,
+    Schemaless,
+    IgnoreId,
+    Rolling,
+    EarlyProducer,
+    TryUnsupported,
+    OpenTransaction,
+];
 
 /// These need clusters with users and an authorizer. `tests/tests/faults/fence.rs` runs its own migrations on such.
 const WITH_ACLS_ONLY: [&str; 2] = ["--fence", "--fleet-principal"];

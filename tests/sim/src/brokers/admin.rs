@@ -10,7 +10,7 @@ use kafka_core::client::admin::{
     TopicDescription,
 };
 use kafka_core::client::offsets::GroupOffset;
-use kafka_core::error::Error;
+use kafka_core::error::{Error, ErrorKind};
 
 use super::View;
 
@@ -74,7 +74,14 @@ impl ClusterAdmin for ViewedAdmin {
     }
 
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error> {
-        self.reached()?.offsets(queries)
+        let mut offsets = self.reached()?.offsets(queries)?;
+        for ((partition, _), offset) in queries.iter().zip(&mut offsets) {
+            if self.view.brokers.has_new_leader(&self.cluster, partition) {
+                self.view.brokers.world.bit("new-leader");
+                *offset = Err(Error::new(ErrorKind::Unreachable, "the offset is not available yet"));
+            }
+        }
+        Ok(offsets)
     }
 
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error> {

@@ -113,8 +113,8 @@ impl BatchClient for ViewedBatchClient {
     }
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch) {
-        // The leader's check of a cluster writes no copies, and deletes its topic.
-        if target.topic.is_scratch() {
+        // The leader's check of a cluster and a journal have no copies.
+        if target.topic.is_internal() {
             return self.inner.write(request_id, target, batch);
         }
         self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
@@ -130,7 +130,9 @@ impl BatchClient for ViewedBatchClient {
     }
 
     fn send_log_operation(&mut self, request_id: RequestId, target: &TopicPartition, operation: LogOperation) {
-        self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
+        if !target.topic.is_internal() {
+            self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
+        }
         self.inner.send_log_operation(request_id, target, operation);
     }
 

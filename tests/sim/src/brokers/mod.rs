@@ -68,6 +68,8 @@ struct Trouble {
     cuts: BTreeMap<(String, String), &'static str>,
     /// Target partitions without a responding leader.
     stalled: BTreeSet<TopicPartition>,
+    /// Until when the new leader of a source partition does not know its high watermark.
+    new_leaders: BTreeMap<TopicPartition, Duration>,
     /// How many of a thousand commits fail.
     commits: u64,
     /// When delayed commits arrive.
@@ -80,7 +82,8 @@ impl Brokers {
     pub fn new(world: &Arc<World>) -> Self {
         let (source, target) = (FakeCluster::new(SOURCE), FakeCluster::new(TARGET));
         let (cuts, stalled, dice) = (BTreeMap::new(), BTreeSet::new(), world.dice("brokers"));
-        let trouble = Mutex::new(Trouble { cuts, stalled, commits: 0, late_at: None, dice });
+        let trouble =
+            Mutex::new(Trouble { cuts, stalled, new_leaders: BTreeMap::new(), commits: 0, late_at: None, dice });
         let brokers = Self {
             world: world.clone(),
             source,
@@ -152,6 +155,16 @@ impl Brokers {
 
     fn is_stalled(&self, place: &TopicPartition) -> bool {
         lock(&self.trouble).stalled.contains(place)
+    }
+
+    /// The new leader answers no ListOffsets request for a while (KIP-207).
+    pub fn change_source_leader(&self, partition: &TopicPartition, silence: Duration) {
+        self.source.elect_leader(partition.topic.as_str(), partition.partition.0);
+        lock(&self.trouble).new_leaders.insert(partition.clone(), self.world.now() + silence);
+    }
+
+    fn has_new_leader(&self, cluster: &str, partition: &TopicPartition) -> bool {
+        cluster == SOURCE && lock(&self.trouble).new_leaders.get(partition).is_some_and(|it| self.world.now() < *it)
     }
 
     /// Sets how many of a thousand commits fail.

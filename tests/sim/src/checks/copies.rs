@@ -46,6 +46,7 @@ pub struct Copies {
     suspects: Vec<(SessionId, String)>,
     /// Whether duplicates are forbidden now.
     is_quiet: bool,
+    has_ended: bool,
 }
 
 /// The state of one partition.
@@ -102,7 +103,13 @@ pub fn rank(offset: &GroupOffset) -> Option<Rank> {
 impl Copies {
     pub fn new(world: &Arc<World>, direction: Direction) -> Self {
         let (partitions, registered, well_since, woke, suspects) = Default::default();
-        Self { world: world.clone(), direction, partitions, registered, well_since, woke, suspects, is_quiet: false }
+        let (world, is_quiet, has_ended) = (world.clone(), false, false);
+        Self { world, direction, partitions, registered, well_since, woke, suspects, is_quiet, has_ended }
+    }
+
+    /// A consistent failover writes without a claim, and leaves records out. `cuts` judges its result.
+    pub fn end_checks(&mut self) {
+        self.has_ended = true;
     }
 
     /// Records a new source record.
@@ -242,6 +249,9 @@ impl Copies {
 
     /// A process passes a record to its producer.
     pub fn produced(&self, process: &Process, place: &TopicPartition) {
+        if self.has_ended {
+            return;
+        }
         let Some(claim) = self.partitions.get(place).and_then(|copied| copied.claims.get(process)) else {
             let found = format!("{process} writes {place}");
             return self.world.violated("D4", "a process writes only while it has a claim", found);
@@ -290,6 +300,9 @@ impl Copies {
 
     /// A record of a process arrived at the target.
     pub fn arrived(&mut self, process: &Process, place: &TopicPartition, record: &StoredRecord) {
+        if self.has_ended {
+            return;
+        }
         let cluster = self.direction.target();
         if record.value.as_ref().is_some_and(|value| value.starts_with(cluster.as_bytes())) {
             let found = format!("{process} wrote record {} of {place} back to cluster {cluster}", number(record));
@@ -358,7 +371,7 @@ impl Copies {
         before: Option<&GroupOffset>,
         is_known: bool,
     ) {
-        let Some(rank) = rank(offset) else { return };
+        let Some(rank) = rank(offset).filter(|_| !self.has_ended) else { return };
         let next = offset.next_offset;
         self.world.note(&process.to_string(), format_args!("stores {place} {next} under {:?}", rank.1.epoch));
         if before.and_then(self::rank).is_some_and(|before| before > rank) {

@@ -27,12 +27,17 @@
 //! | W5 | no copy travels back |
 //! | W6 | no reported position passes a missing record; with `batches`, the reported loss is never above the true one |
 //! | W7 | during a rolling switch, each cluster gets the other's records; after it, the remaining direction continues |
+//! | X1 | each cut in a journal is whole, is closed under reads, and has the offsets of its point |
+//! | X2 | a failover leaves the target at the last cut, or says that there is none |
+//! | X3 | after all faults end, a route with `--consistent on` has a consistent point again |
+//! | X4 | after such a failover, exactly the records that the target lacks count as stranded |
 //! | PANIC | an assertion of the product has failed |
 //!
 //! W6 counts offsets. With the `records` engine, the estimate counts only offsets after the reported positions.
 
 pub mod controllers;
 pub mod copies;
+pub mod cuts;
 pub mod history;
 pub mod identical;
 pub mod moves;

@@ -114,8 +114,8 @@ impl Kind {
         Self::Outage,
     ];
 
-    /// The kinds during a rolling switch. None of them excuses a repeated record.
-    pub const WHILE_ROLLING: &[Self] = &[
+    /// The kinds in the scenarios that end with a switch. None of them excuses a repeated record.
+    pub const BEFORE_SWITCH: &[Self] = &[
         Self::LeaderDies,
         Self::WorkerDies,
         Self::WorkerDies,

@@ -51,7 +51,7 @@ impl Faults {
         let is_alone = self.active.iter().any(|fault| matches!(fault.undo, Undo::Outage(_)));
         if now >= self.next && self.active.len() < AT_A_TIME && !is_alone {
             self.next = now + self.dice.millis(300, 4_000);
-            let kinds = if self.site.world.scenario() == Scenario::Rolling { Kind::WHILE_ROLLING } else { Kind::ALL };
+            let kinds = if self.site.world.scenario() == Scenario::Faults { Kind::ALL } else { Kind::BEFORE_SWITCH };
             let kind = self.dice.pick(kinds).expect("the list is not empty");
             if let Some((lasts, undo)) = self.begin(sim, kind) {
                 self.active.push(Active { until: now + lasts, undo });

@@ -11,7 +11,7 @@ use crate::brokers::{SOURCE, TARGET};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Request {
     AddCluster { name: &'static str },
-    AddRoute { name: &'static str, include: &'static str, pool: PoolName, engine: v1::Engine, keeps_offsets: bool },
+    AddRoute { name: &'static str, include: &'static str, pool: PoolName, engine: v1::Engine, promises: Promises },
     UpdateCluster { name: &'static str, client_id: String },
     UpdateRoute { route: String, exclude: String },
     PauseRoute { route: String },
@@ -32,6 +32,13 @@ pub enum Request {
     ReleaseHold,
 }
 
+/// What a route promises about the target, besides the records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Promises {
+    pub keeps_offsets: bool,
+    pub is_consistent: bool,
+}
+
 impl Request {
     /// Sends the request to one controller.
     pub async fn ask(
@@ -46,7 +53,7 @@ impl Request {
                 let cluster = Some(v1::Cluster { name: name.to_owned(), properties });
                 admin.add_cluster(v1::AddClusterRequest { context, cluster }).await
             }
-            Self::AddRoute { name, include, pool, engine, keeps_offsets } => {
+            Self::AddRoute { name, include, pool, engine, promises } => {
                 let route = v1::AddRouteRequest {
                     context,
                     name: name.to_owned(),
@@ -55,8 +62,11 @@ impl Request {
                     include: vec![include.to_owned()],
                     pool: pool.into(),
                     engine: engine.into(),
-                    options: keeps_offsets
-                        .then(|| v1::RouteOptions { identical_offsets: Some(true), ..Default::default() }),
+                    options: Some(v1::RouteOptions {
+                        identical_offsets: promises.keeps_offsets.then_some(true),
+                        consistent: promises.is_consistent.then_some(true),
+                        ..Default::default()
+                    }),
                     ..Default::default()
                 };
                 admin.add_route(route).await

@@ -7,19 +7,22 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
+use common::ids::TopicName;
 use model::table::invariants::Violation;
 use turmoil::Sim;
 
 use crate::brokers::{Direction, Process, View};
+use crate::checks::cuts::Cuts;
 use crate::checks::{Checks, identical};
 use crate::dice::Dice;
 use crate::faults::Faults;
 use crate::hosts::operator::{self, Operator};
 use crate::hosts::{controller, switch_client, worker};
+use crate::ledger::Ledger;
 use crate::report::Report;
 use crate::scenario::Scenario;
 use crate::site::{Phase, Site};
-use crate::workload::{RATE, Workload};
+use crate::workload::{RATE, ROUTES, Workload};
 use crate::world::{World, lock};
 
 /// The duration of a step. Messages arrive between steps.
@@ -45,6 +48,9 @@ pub struct Run {
     sim: Sim<'static>,
     site: Arc<Site>,
     workload: Workload,
+    /// Only in `Scenario::Consistent`.
+    ledger: Option<Ledger>,
+    cuts: Cuts,
     faults: Faults,
     checks: Checks,
 }
@@ -71,7 +77,8 @@ impl Run {
         let site = Site::new(&world);
         hosts(&mut sim, &site);
         let (workload, faults) = (Workload::new(&site.brokers, site.pools.keeps_offsets), Faults::new(&site));
-        Self { seed, sim, site, workload, faults, checks: Checks::default() }
+        let ledger = (world.scenario() == Scenario::Consistent).then(|| Ledger::new(&site.brokers, &workload.topics));
+        Self { seed, sim, site, workload, ledger, cuts: Cuts::default(), faults, checks: Checks::default() }
     }
 
     /// Runs all phases, or until the first violation.
@@ -97,6 +104,10 @@ impl Run {
             Scenario::Rolling => {
                 self.site.set_phase(Phase::Switch);
                 switch::Switch::new(self).run_rolling()
+            }
+            Scenario::Consistent => {
+                self.site.set_phase(Phase::Switch);
+                switch::Switch::new(self).run_consistent()
             }
         }
     }
@@ -179,6 +190,7 @@ impl Run {
 
     fn step(&mut self) -> Result<(), Wrong> {
         self.workload.advance();
+        self.ledger.iter_mut().for_each(Ledger::advance);
         self.site.brokers.advance();
         let world = &self.site.world;
         if let Err(error) = self.sim.step() {
@@ -189,6 +201,10 @@ impl Run {
             world.violated("PANIC", "nothing panics", panic);
         }
         self.checks.look(&self.site);
+        if let (Some(ledger), Some(table)) = (&self.ledger, self.checks.controllers.newest()) {
+            let journal = TopicName::journal(table.fleet(), &ROUTES[0].0.parse().expect("a legal name"));
+            self.cuts.look(&self.site, &journal, ledger);
+        }
         if self.site.world.violation().is_some() { Err(Wrong::Violated) } else { Ok(()) }
     }
 

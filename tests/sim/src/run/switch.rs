@@ -18,6 +18,7 @@
 //!
 //! These runs have no consumer groups, no network partitions and no switch back.
 
+mod consistent;
 mod rolling;
 
 use std::sync::Arc;
@@ -26,7 +27,7 @@ use std::time::Duration;
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
 use model::table::{Risk, State};
-use proto::v1::{CancelSwitchRequest, StartSwitchRequest};
+use proto::v1::{AdvanceSwitchReply, CancelSwitchRequest, StartSwitchRequest};
 
 use super::late_producer::LateProducer;
 use super::{Run, Wrong};
@@ -43,6 +44,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Rule = (&'static str, &'static str);
 const FINISHES: Rule = ("W1", "a switch can be finished");
+const RESUMES: Rule = ("W2", "the leader ends the pause at the start of a rolling switch without a request");
 const CANCELS: Rule = ("W1", "a switch can be cancelled until it is done");
 
 common::named_enums! {
@@ -148,6 +150,25 @@ impl<'a> Switch<'a> {
         }
         self.finish()?;
         self.copy(Direction::Reverse, ("W4", "the reverse route copies all that producers write to the target"))
+    }
+
+    /// Runs the command to its end. In half of the runs, it is interrupted first.
+    fn complete(&mut self, mode: Mode) -> Result<Box<AdvanceSwitchReply>, Wrong> {
+        self.mode = mode;
+        if self.dice.hits(500) {
+            self.start(mode);
+            self.interrupt()?;
+            // Otherwise the repeated command races with the leader.
+            if self.is_paused_for_rolling() && self.dice.hits(700) {
+                self.count("left-to-leader");
+                self.until(RESUMES, |switch| !switch.is_paused_for_rolling())?;
+            }
+        }
+        self.start(mode);
+        match (self.exit(FINISHES)?, self.stage) {
+            (Ok(Exit::Switched(response)), Stage::Done) => Ok(response),
+            (exit, _) => Err(self.violated(FINISHES, format!("{exit:?}"))),
+        }
     }
 
     fn await_checkpoints(&mut self) -> Result<(), Wrong> {

@@ -63,6 +63,7 @@ impl Wanted {
             guards_tables: false,
             tags_copies: false,
             recovers: None,
+            consistency: None,
         };
         Self { session: session.to_owned(), route, ids: (topic_id(source), topic_id(target)) }
     }

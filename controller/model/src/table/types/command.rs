@@ -458,6 +458,8 @@ pub enum Cause {
     Pinned,
     /// A worker in the rack of its preferred leader at the target has room for it.
     Rack,
+    /// All partitions of its route must have the same worker.
+    Undivided,
 }
 
 /// Two partitions change places to balance the throughput of two sessions. Both are released, or none is.
@@ -607,6 +609,7 @@ impl Cause {
             Self::Operator => "operator",
             Self::Pinned => "pinned",
             Self::Rack => "rack",
+            Self::Undivided => "undivided",
         }
     }
 }
@@ -626,6 +629,7 @@ impl fmt::Display for Cause {
             Self::Operator => "requested by an operator",
             Self::Pinned => "it is pinned",
             Self::Rack => "its preferred leader at the target is in another rack",
+            Self::Undivided => "a route with --consistent on runs on one worker",
         })
     }
 }

@@ -10,17 +10,15 @@
 
 use std::time::Duration;
 
-use super::{FINISHES, Mode, Rule, Stage, Switch};
+use super::{Mode, Rule, Stage, Switch};
 use crate::brokers::{Direction, REVERSE_ROUTE};
 use crate::checks::{offsets, switch};
-use crate::hosts::switch_client::Exit;
 use crate::run::Wrong;
 use crate::run::late_producer::LateProducer;
 use crate::workload::RATE;
 
 /// How long producers stay at the same clusters. A run has two such periods with faults.
 const PERIOD: Duration = Duration::from_secs(10);
-const RESUMES: Rule = ("W2", "the leader ends the pause at the start of a rolling switch without a request");
 const COPIES_BOTH_WAYS: Rule = ("W7", "during a rolling switch, each cluster gets the records of the other");
 const CONTINUES: Rule = ("W7", "after a rolling switch, the remaining direction copies all records");
 
@@ -48,25 +46,6 @@ impl Switch<'_> {
     /// Producers keep writing during this pause, so it must not depend on the client.
     pub(super) fn is_paused_for_rolling(&self) -> bool {
         self.starts_rolling && matches!(self.stage, Stage::Paused | Stage::CutOver)
-    }
-
-    /// Runs the command to its end. In half of the runs, it is interrupted first.
-    fn complete(&mut self, mode: Mode) -> Result<(), Wrong> {
-        self.mode = mode;
-        if self.dice.hits(500) {
-            self.start(mode);
-            self.interrupt()?;
-            // Otherwise the repeated command races with the leader.
-            if self.is_paused_for_rolling() && self.dice.hits(700) {
-                self.count("left-to-leader");
-                self.until(RESUMES, |switch| !switch.is_paused_for_rolling())?;
-            }
-        }
-        self.start(mode);
-        match (self.exit(FINISHES)?, self.stage) {
-            (Ok(Exit::Switched(_)), Stage::Done) => Ok(()),
-            (exit, _) => Err(self.violated(FINISHES, format!("{exit:?}"))),
-        }
     }
 
     fn copy_both_ways(&mut self) -> Result<(), Wrong> {

@@ -70,7 +70,7 @@ enumerations! {
     OnDelete { Stop, Keep, Delete }
     Schemas { None, Check, Copy, Translate }
     WidenTopics { Auto, On, Off }
-    Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned, Rack }
+    Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned, Rack, Undivided }
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
     Risk { GroupsAhead, UnreadRecords, LostRecords, OtherCluster, SplitGroups, OffsetsDiffer, StrandedRecords,
