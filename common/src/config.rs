@@ -257,7 +257,10 @@ pub struct RouteConfig {
 pub struct Consistency {
     /// Source topics, with their partition counts.
     pub topics: BTreeMap<TopicName, u32>,
-    pub groups: Option<NameFilter>,
+    /// It has no pattern if the route keeps no groups.
+    pub groups: NameFilter,
+    /// A cut from before this revision is outdated, because applications have run elsewhere since.
+    pub last_switch: Revision,
 }
 
 impl RouteConfig {

@@ -54,38 +54,44 @@ impl Groups {
         !group.starts_with(OWN_GROUPS) && group != self.route_group && matches(&self.include) && !matches(&self.exclude)
     }
 
-    /// The commits of these groups in a batch.
+    /// The commits in a batch: those of these groups, and all of a transaction.
     pub fn commits_in(&self, batch: &Batch) -> Result<Vec<OffsetCommit>, Damaged> {
         let mut commits = Vec::new();
+        let is_wanted = |group: &str| batch.header.is_transactional() || self.selects(group);
         batch.each_record(|record| {
-            let decoded = record.read(|fields| self.decode(fields.key?, fields.value, record.offset)).flatten();
+            let decoded = record.read(|fields| decode(fields.key?, fields.value, record.offset, is_wanted)).flatten();
             commits.extend(decoded.ok_or_else(|| Damaged::new(record.offset, "an offset commit cannot be read"))?);
             Ok::<(), Damaged>(())
         })?;
         Ok(commits)
     }
+}
 
-    /// `Some(None)` for the records of other groups, and those about members.
-    fn decode(&self, mut key: &[u8], value: Option<&[u8]>, written_at: i64) -> Option<Option<OffsetCommit>> {
-        if !matches!(key.try_get_i16().ok()?, 0 | 1) {
-            return Some(None);
-        }
-        let group = string(&mut key)?;
-        if !self.selects(&group) {
-            return Some(None);
-        }
-        let (topic, partition) = (string(&mut key)?, key.try_get_u32().ok()?);
-        let mut commit = OffsetCommit { group, topic, partition, offset: None, metadata: String::new(), written_at };
-        if let Some(mut value) = value {
-            let version = value.try_get_i16().ok()?;
-            commit.offset = Some(value.try_get_i64().ok()?).filter(|offset| *offset >= 0);
-            if version >= 3 {
-                let _leader_epoch = value.try_get_i32().ok()?;
-            }
-            commit.metadata = if version >= 4 { compact_string(&mut value)? } else { string(&mut value)? };
-        }
-        Some(Some(commit))
+/// `Some(None)` for the records of other groups, and those about members.
+fn decode(
+    mut key: &[u8],
+    value: Option<&[u8]>,
+    written_at: i64,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Option<Option<OffsetCommit>> {
+    if !matches!(key.try_get_i16().ok()?, 0 | 1) {
+        return Some(None);
     }
+    let group = string(&mut key)?;
+    if !is_wanted(&group) {
+        return Some(None);
+    }
+    let (topic, partition) = (string(&mut key)?, key.try_get_u32().ok()?);
+    let mut commit = OffsetCommit { group, topic, partition, offset: None, metadata: String::new(), written_at };
+    if let Some(mut value) = value {
+        let version = value.try_get_i16().ok()?;
+        commit.offset = Some(value.try_get_i64().ok()?).filter(|offset| *offset >= 0);
+        if version >= 3 {
+            let _leader_epoch = value.try_get_i32().ok()?;
+        }
+        commit.metadata = if version >= 4 { compact_string(&mut value)? } else { string(&mut value)? };
+    }
+    Some(Some(commit))
 }
 
 fn string(bytes: &mut &[u8]) -> Option<String> {
@@ -122,20 +128,21 @@ mod tests {
             [b"\0\x03", &offset[..], b"\0\0\0\x05\0\x02hi"].concat(),
             [b"\0\x04", &offset[..], b"\0\0\0\x05\x03hi"].concat(),
         ] {
-            let commit = groups(".*", &[]).decode(KEY, Some(&value), 9).unwrap().unwrap();
+            let commit = decode(KEY, Some(&value), 9, |_| true).unwrap().unwrap();
             assert_eq!((&*commit.topic, commit.partition, commit.offset, &*commit.metadata), ("in", 3, Some(70), "hi"));
             for length in 0..value.len() {
-                assert_eq!(groups(".*", &[]).decode(KEY, Some(&value[..length]), 9), None, "{length}");
+                assert_eq!(decode(KEY, Some(&value[..length]), 9, |_| true), None, "{length}");
             }
         }
-        assert_eq!(groups(".*", &[]).decode(KEY, None, 9).unwrap().unwrap().offset, None);
+        assert_eq!(decode(KEY, None, 9, |_| true).unwrap().unwrap().offset, None);
     }
 
     #[test]
     fn other_groups_and_other_records_are_left_out() {
-        assert_eq!(groups("led", &[]).decode(KEY, None, 9), Some(None));
-        assert_eq!(groups(".*", &["l(?!x).*"]).decode(KEY, None, 9), Some(None));
-        assert_eq!(groups(".*", &[]).decode(b"\0\x02\0\x06ledger", None, 9), Some(None));
+        assert_eq!(decode(KEY, None, 9, |_| false), Some(None));
+        assert_eq!(decode(b"\0\x02\0\x06ledger", None, 9, |_| true), Some(None));
+        assert!(groups("led.*", &[]).selects("ledger"));
+        assert!(!groups("led", &[]).selects("ledger") && !groups(".*", &["l(?!x).*"]).selects("ledger"));
         assert!(!groups(".*", &[]).selects("own") && !groups(".*", &[]).selects("replisome.fleet.route"));
     }
 }

@@ -138,7 +138,11 @@ fn messages_of_a_leader_survive_the_round_trip() {
         tags_copies: true,
         recovers: Some("switched".parse().unwrap()),
         last_switch: Some(Revision(1)),
-        consistency: None,
+        consistency: Some(common::config::Consistency {
+            topics: [("orders".parse().unwrap(), 3)].into(),
+            groups: common::config::NameFilter { include: vec!["shop.*".into()], exclude: vec!["shop-test".into()] },
+            last_switch: Revision(8),
+        }),
     };
     let named = |name| ClusterName::new(name).unwrap();
     let snapshot = Snapshot {

@@ -65,20 +65,20 @@ impl From<v1::BatchFilter> for BatchFilter {
 }
 
 impl From<Consistency> for v1::Consistency {
-    fn from(Consistency { topics, groups }: Consistency) -> Self {
-        let NameFilter { include, exclude } = groups.unwrap_or_default();
+    fn from(Consistency { topics, groups, last_switch }: Consistency) -> Self {
         let topics = topics.into_iter().map(|(topic, partitions)| (topic.into(), partitions)).collect();
-        Self { topics, groups: include, exclude_groups: exclude }
+        Self { topics, groups: groups.include, exclude_groups: groups.exclude, last_switch: last_switch.0 }
     }
 }
 
 impl TryFrom<v1::Consistency> for Consistency {
     type Error = Malformed;
 
-    fn try_from(v1::Consistency { topics, groups, exclude_groups }: v1::Consistency) -> Result<Self, Malformed> {
+    fn try_from(message: v1::Consistency) -> Result<Self, Malformed> {
+        let v1::Consistency { topics, groups, exclude_groups, last_switch } = message;
         let topics = topics.into_iter().map(|(topic, partitions)| Ok((name("topics", &topic)?, partitions)));
-        let groups = (!groups.is_empty()).then_some(NameFilter { include: groups, exclude: exclude_groups });
-        Ok(Self { topics: topics.collect::<Result<_, Malformed>>()?, groups })
+        let groups = NameFilter { include: groups, exclude: exclude_groups };
+        Ok(Self { topics: topics.collect::<Result<_, Malformed>>()?, groups, last_switch: Revision(last_switch) })
     }
 }
 

@@ -78,8 +78,7 @@ fn wait_for_no_point(fleet: &Fleet, why: &str) {
 }
 
 fn assert_refusals(sites: &Sites) {
-    for flags in ["--offsets identical", "--keep-key a", "--provenance header", "--on-purge delete", "--engine records"]
-    {
+    for flags in ["--offsets identical", "--keep-key a", "--provenance header", "--on-purge delete"] {
         let refused = sites.run(&format!("route add {ROUTE} --consistent on {flags}"));
         assert!(refused.code != 0 && refused.contains("--consistent on"), "{refused}");
     }
@@ -194,7 +193,12 @@ fn a_route_says_why_it_has_no_consistent_point_and_still_copies() {
     target.allow(USER, &[Read, Delete], Resource::Group, &["replisome.*", "bank-*"]);
     target.allow(USER, &[Describe, DescribeConfigs], Resource::Cluster, &["kafka-cluster"]);
     TOPICS.iter().chain(&["rates"]).for_each(|topic| bank.0.create_topic(topic, 1, &[]));
-    let mut fleet = Fleet::prepare(1, 1).with_environment("KAFKA_PASSWORD", "secret");
+    let mut fleet = Fleet::prepare(1, 1);
+    fleet
+        .controllers
+        .iter_mut()
+        .chain(&mut fleet.workers)
+        .for_each(|node| node.set_environment("KAFKA_PASSWORD", "secret"));
     fleet.start_all();
     for (name, cluster) in [("west", &west), ("east", &east)] {
         fleet.ok(&words(&format!(
@@ -220,6 +224,10 @@ fn a_route_says_why_it_has_no_consistent_point_and_still_copies() {
 
     bank.process("read-rates", "rates");
     wait_for_no_point(&fleet, "also read rates");
+    let producer = bank.begin("other-group", &[RECEIPTS]);
+    bank.0.commit_in_transaction(&producer, "auditor", (DEBITS, 0), 1, "");
+    bank.0.end_transaction_version_2(producer, true);
+    wait_for_no_point(&fleet, "for group auditor, which the route does not keep");
     bank.0.end_transaction(&bank.begin("old-client", &[DEBITS]), true);
     wait_for_no_point(&fleet, "transactions version 1 in bank-debits");
     assert_copies("after-old-client");

@@ -12,7 +12,7 @@ mod partition;
 use std::collections::BTreeMap;
 
 use common::batch_filter::CopiedAhead;
-use common::ids::{Partition, TopicId, TopicName, TopicPartition};
+use common::ids::{Partition, Revision, TopicId, TopicName, TopicPartition};
 use common::plural::listed;
 use common::reason::Side;
 use kafka_core::client::admin::OffsetQuery;
@@ -30,7 +30,16 @@ const ATTEMPTS_MAX: usize = 5;
 /// The size of an appended batch before compression. Each is a round trip.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
-/// The source topics of a route, as the table has them.
+/// What the table says about a route.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    pub topics: Topics,
+    pub last_switch: Revision,
+    /// Why no cut can make the target consistent.
+    pub flaws: Vec<String>,
+}
+
+/// By source topic.
 pub type Topics = BTreeMap<TopicName, TargetTopic>;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,7 +61,7 @@ pub struct RollForward {
 
 impl Tail {
     /// The last cut with its offset, or why there is no usable one.
-    pub fn cut(&self, topics: &Topics) -> Result<(i64, &Cut), String> {
+    pub fn cut(&self, Scope { topics, last_switch, .. }: &Scope) -> Result<(i64, &Cut), String> {
         let (offset, cut) = match &self.verdict {
             Verdict::Cut(offset, cut) => (*offset, cut),
             Verdict::NoPromise(why) => return Err(why.clone()),
@@ -60,6 +69,9 @@ impl Tail {
                 return Err("no worker has written the journal yet; if that lasts, grant the fleet Write on it".into());
             }
         };
+        if cut.last_switch != last_switch.0 {
+            return Err("the route has not caught up since its last switch".to_owned());
+        }
         if cut.batches_from < self.offsets.start {
             return Err("the journal has lost records of the last cut".to_owned());
         }
@@ -74,12 +86,13 @@ impl Tail {
 }
 
 impl Cut {
-    /// Its own flaws, and the topics of the route that it lacks.
-    pub fn flaws_for(&self, topics: &Topics) -> Vec<String> {
+    /// Its own flaws, those of the route, and the topics that it lacks.
+    pub fn flaws_for(&self, Scope { topics, flaws, .. }: &Scope) -> Vec<String> {
         let lacking = topics.keys().filter(|name| self.topics.iter().all(|topic| topic.source != name.as_str()));
         let lacking = listed(lacking);
-        let lacks = (!lacking.is_empty()).then(|| format!("topic {lacking} is new, is paused or waits"));
-        self.flaws.iter().cloned().chain(lacks).collect()
+        let lacks = (!lacking.is_empty())
+            .then(|| format!("topic {lacking} is not copied yet, is paused or waits; see its state in topic list"));
+        self.flaws.iter().chain(flaws).cloned().chain(lacks).collect()
     }
 }
 
@@ -88,25 +101,25 @@ impl RollForward {
     ///
     /// # Errors
     /// If it is not retryable, the cut cannot be completed. The text says why.
-    pub fn prepare(journal: Journal<'_>, connect: Connect<'_>, topics: &Topics) -> Result<Self, Error> {
+    pub fn prepare(journal: Journal<'_>, connect: Connect<'_>, scope: &Scope) -> Result<Self, Error> {
         let mut tail = journal.tail()?;
         if !tail.is_closed {
-            journal.append(&mut *connect()?, &tail, Kind::Closed, "")?;
+            journal.append(&mut *connect()?, &tail, Kind::Closed)?;
             tail = journal.tail()?;
         }
-        let (offset, cut) = tail.cut(topics).map_err(no_promise)?;
+        let (offset, cut) = tail.cut(scope).map_err(no_promise)?;
         let mut batches = journal.batches_of(offset, cut)?;
         let mut partitions = Vec::new();
         for (index, (topic, number, partition)) in (0..).zip(cut.partitions()) {
             let own = batches.extract_if((index, i64::MIN)..=(index, i64::MAX), |_, _| true).map(|(_, batch)| batch);
             let own = Vec::from_iter(own);
-            partitions.push(target_of(topics, &topic.source).map(|(source, target)| {
+            partitions.push(target_of(&scope.topics, &topic.source).map(|(source, target)| {
                 let [source, target] =
                     [source, &target.name].map(|it| TopicPartition::new(it.clone(), Partition(number)));
                 Completion::new(source, target, *partition, cut.point_ms, own)
             }));
         }
-        let mut prepared = Self { flaws: cut.flaws_for(topics), cut: cut.clone(), partitions };
+        let mut prepared = Self { flaws: cut.flaws_for(scope), cut: cut.clone(), partitions };
         prepared.count_copies(journal)?;
         Ok(prepared)
     }

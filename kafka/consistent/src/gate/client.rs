@@ -88,7 +88,10 @@ impl<C: BatchClient> BatchClient for Gate<C> {
     }
 
     fn delay(&self, request_id: RequestId) -> Option<(Instant, &str)> {
-        self.client.delay(self.sent_as(request_id)?.0)
+        match self.sent_as(request_id) {
+            Some((id, _)) => self.client.delay(id),
+            None => self.stall.as_ref().map(|(since, why)| (*since, &**why)),
+        }
     }
 
     fn at_end_as_of(&self, request_id: RequestId, now: Instant) -> Option<Instant> {

@@ -1,12 +1,12 @@
 //! One unbroken reading of all logs of a route: its cut, the batches that wait, and its messages for the journal. Pure.
 //!
-//! A hold knows nothing of an earlier one. Its first cut lies beyond a barrier, and so includes all earlier cuts.
+//! A hold needs no batch of an earlier one. Its first cut lies beyond a barrier, and so includes all earlier cuts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use common::assignment::Grant;
-use common::ids::TopicPartition;
+use common::ids::{Revision, TopicPartition};
 use common::offsets::LeaderEpoch;
 use kafka_core::batch::{Batch, Damaged, Transactions};
 use kafka_core::client::batches::{FetchPosition, Fetched};
@@ -41,7 +41,10 @@ pub(super) struct Hold {
     logs: Vec<HeldLog>,
     /// The first log of each topic, and how many it has.
     topics: BTreeMap<String, (usize, usize)>,
-    groups: Option<Groups>,
+    groups: Groups,
+    last_switch: Revision,
+    /// The groups that have committed in transactions before this hold.
+    transactional: BTreeSet<String>,
     flaws: Flaws,
     /// The source and the target offset of each group and log in the last cut. The runs of an idle group expire.
     translations: BTreeMap<(String, usize), (i64, i64)>,
@@ -62,9 +65,8 @@ struct Source {
 }
 
 impl Hold {
-    pub fn new(beginnings: Vec<Beginning>, groups: Option<(Groups, GroupStart)>) -> Self {
-        let (groups, group_start) = groups.unzip();
-        let GroupStart { logs: offsets_logs, commits } = group_start.unwrap_or_default();
+    pub fn new(beginnings: Vec<Beginning>, groups: Groups, start: GroupStart, last_switch: Revision) -> Self {
+        let GroupStart { logs: offsets_logs, commits } = start;
         let mut hold = Self {
             cut: Cut::new(&[], Vec::new()),
             partitions: Arc::default(),
@@ -73,6 +75,8 @@ impl Hold {
             logs: Vec::new(),
             topics: BTreeMap::new(),
             groups,
+            last_switch,
+            transactional: BTreeSet::new(),
             flaws: Flaws::default(),
             translations: BTreeMap::new(),
             frontiers: None,
@@ -98,6 +102,26 @@ impl Hold {
         hold.partitions = partitions.into();
         hold.cut = Cut::new(&positions, commits.into_iter().filter_map(|commit| hold.in_route(commit).ok()).collect());
         hold
+    }
+
+    /// Takes over what only an earlier cut knows about the groups that stand still.
+    pub fn remember(&mut self, earlier: &journal::Cut) {
+        let log_of = |(topic, number, partition): (&TopicCut, u32, &PartitionCut)| {
+            let (first, _) = self.topics.get(&topic.source).filter(|(_, count)| (number as usize) < *count)?;
+            let index = first + number as usize;
+            let has_same_copies = self.grants[index].target_topic_id.to_string() == topic.target_id
+                && self.logs[index].producer() == partition.producer;
+            has_same_copies.then_some(index)
+        };
+        let logs = Vec::from_iter(earlier.partitions().map(log_of));
+        for GroupCut { name, offsets } in &earlier.groups {
+            self.transactional.extend(offsets.iter().any(|offset| offset.is_transactional).then(|| name.clone()));
+            for offset in offsets {
+                if let (Some(Some(log)), Some(target)) = (logs.get(offset.log as usize), offset.target_offset) {
+                    self.translations.insert((name.clone(), *log), (offset.source_offset, target));
+                }
+            }
+        }
     }
 
     pub fn fetch_position(&self, index: usize) -> FetchPosition {
@@ -208,7 +232,8 @@ impl Hold {
         };
         let behind = groups.iter().filter(|group| group.offsets.iter().any(is_behind));
         let flaws = self.flaws.describe(point_ms, &BTreeSet::from_iter(behind.map(|group| &*group.name)));
-        Some((Batches { logs }, journal::Cut { point_ms, batches_from, topics: self.topic_cuts(), groups, flaws }))
+        let (topics, last_switch) = (self.topic_cuts(), self.last_switch.0);
+        Some((Batches { logs }, journal::Cut { point_ms, batches_from, topics, groups, flaws, last_switch }))
     }
 
     /// Lets the partitions copy up to the frontiers of a cut that is in the journal.
@@ -225,23 +250,14 @@ impl Hold {
             grant.filter.as_ref().is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset))
         };
         let is_visible = is_committed && header.records > 0 && !self.grants.get(index).is_some_and(is_left_out);
-        let content = match (is_visible, self.groups.as_ref().filter(|_| index >= self.logs.len())) {
-            (false, _) if header.is_control() => Content::Marker(id),
-            (false, _) => Content::Nothing,
-            (true, None) => Content::Records(transaction),
-            (true, Some(groups)) => {
-                let mut commits = Vec::new();
-                for commit in groups.commits_in(&batch)? {
-                    match (self.in_route(commit), transaction) {
-                        (Ok(commit), _) => commits.push(commit),
-                        (Err(other), Some(_)) => {
-                            self.flaws.on_other_read(id.producer, other.group, other.topic, now_ms)
-                        }
-                        (Err(_), None) => {}
-                    }
-                }
-                if commits.is_empty() { Content::Nothing } else { Content::Commits(transaction, commits) }
-            }
+        let content = match is_visible {
+            false if header.is_control() => Content::Marker(id),
+            false => Content::Nothing,
+            true if index < self.logs.len() => Content::Records(transaction),
+            true => match self.commits_in(&batch, now_ms)? {
+                commits if commits.is_empty() => Content::Nothing,
+                commits => Content::Commits(transaction, commits),
+            },
         };
         if matches!(content, Content::Records(Some(_)) | Content::Commits(Some(_), _)) {
             self.flaws.on_transaction(id.producer, now_ms);
@@ -253,6 +269,26 @@ impl Hold {
             log.push(Held { batch, is_visible, transaction, journaled_at: None })?;
         }
         Ok(content)
+    }
+
+    /// Those of the route's groups and partitions. Any other one in a transaction can be a flaw.
+    fn commits_in(&mut self, batch: &Batch, now_ms: i64) -> Result<Vec<Commit>, Damaged> {
+        let header = batch.header;
+        let mut commits = Vec::new();
+        for commit in self.groups.commits_in(batch)? {
+            if header.is_transactional() && !self.groups.selects(&commit.group) {
+                self.flaws.on_other_group(header.producer, commit.group, now_ms);
+                continue;
+            }
+            match self.in_route(commit) {
+                Ok(commit) => commits.push(commit),
+                Err(other) if header.is_transactional() => {
+                    self.flaws.on_other_read(header.producer, other.group, other.topic, now_ms);
+                }
+                Err(_) => {}
+            }
+        }
+        Ok(commits)
     }
 
     /// Returns the commit itself if it is for another topic or partition.
@@ -304,7 +340,7 @@ impl Hold {
                 source_offset,
                 target_offset,
                 metadata: commit.metadata.clone(),
-                is_transactional: *is_transactional,
+                is_transactional: *is_transactional || self.transactional.contains(&commit.group),
             });
         }
         groups

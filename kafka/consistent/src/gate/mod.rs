@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use common::assignment::Grant;
 use common::backoff::Backoff;
 use common::config::{Consistency, RouteConfig};
-use common::ids::{Partition, RouteName, TopicName, TopicPartition};
+use common::ids::{Partition, Revision, RouteName, TopicName, TopicPartition};
 use common::reason::Side;
 use kafka_core::client::batches::{
     BatchClient, Event, FetchLimits, FetchPosition, Fetched, LogOperation, RequestId, Written,
@@ -55,7 +55,8 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 /// The ids of the gate's own requests have this bit, which those of a lane never reach.
 const OWN_REQUEST: u64 = 1 << 63;
 
-const BACKLOG: &str = "the route copies a backlog, such as its first copy; let it catch up";
+const BACKLOG: &str =
+    "the route copies its first records, or a backlog beyond the worker's setting memory; let it catch up";
 
 /// The time of a turn.
 #[derive(Clone, Copy, Debug)]
@@ -68,12 +69,15 @@ pub struct Gate<C> {
     client: C,
     route: RouteName,
     journal: TopicPartition,
-    groups: Option<Groups>,
+    groups: Groups,
+    last_switch: Revision,
     bytes_max: usize,
     /// The partitions of the cut in order. The lane can have others, which pass.
     partitions: Vec<TopicPartition>,
     members: Vec<Member>,
     phase: Phase,
+    /// Since when the partitions have waited for a new hold, and why.
+    stall: Option<(Instant, String)>,
     /// How often a hold has failed or ended since the last cut.
     attempts: u32,
     /// How many of those attempts have not found `__consumer_offsets`.
@@ -123,8 +127,8 @@ enum Phase {
     Waiting {
         until: Instant,
     },
-    /// It has a writer once the journal is read.
-    Starting(Option<Writer>),
+    /// Once the journal is read, it has a writer, and the last cut if that is valid.
+    Starting(Option<(Writer, Option<journal::Cut>)>),
     Holding(Box<Holding>),
     Opening(Writer),
     Open {
@@ -161,11 +165,13 @@ impl<C: BatchClient> Gate<C> {
             client,
             route: route.name.clone(),
             journal: journal::partition(TopicName::journal(&route.fleet, &route.name)),
-            groups: cut.groups.as_ref().map(|filter| Groups::new(filter, &route.group)).transpose()?,
+            groups: Groups::new(&cut.groups, &route.group)?,
+            last_switch: cut.last_switch,
             bytes_max,
             members: partitions.iter().map(|_| Member::default()).collect(),
             partitions,
             phase: Phase::Waiting { until: now.instant },
+            stall: None,
             attempts: 0,
             unknown_topics: 0,
             has_caught_up: false,
@@ -207,6 +213,12 @@ impl<C: BatchClient> Gate<C> {
                     self.query = Some(Query(Request::Journal(self.journal.clone())));
                 }
             }
+            Phase::Waiting { until } if now.instant >= until => {
+                let is_late = |member: &Member| member.copied.is_none() || member.fetch.is_none();
+                if let Some(index) = self.members.iter().position(is_late) {
+                    self.stall(&format!("{} does not copy", self.partitions[index]));
+                }
+            }
             Phase::Holding(_) if has_all => self.hold(),
             Phase::Holding(_) => self.restart("a partition has stopped"),
             Phase::Open { check_at } if now.instant >= check_at && has_all => self.close_if_caught_up(),
@@ -226,7 +238,7 @@ impl<C: BatchClient> Gate<C> {
         }
         match (response, &mut self.phase) {
             (Ok(Response::Journal(tail)), _) => self.on_journal_read(tail),
-            (Ok(Response::Groups(start)), _) => self.begin_hold(Some(start)),
+            (Ok(Response::Groups(start)), _) => self.begin_hold(start),
             (Ok(Response::Barrier(ends)), Phase::Holding(holding)) => {
                 holding.publisher.obstacle = None;
                 if holding.hold.cut.on_barrier(ends).is_err() {
@@ -264,21 +276,28 @@ impl<C: BatchClient> Gate<C> {
         if tail.is_closed {
             return self.restart("a failover has closed the journal");
         }
-        self.phase = Phase::Starting(Some(Writer::at(tail.offsets.end)));
-        if !matches!(tail.verdict, Verdict::Cut(..)) && !self.has_caught_up {
-            self.give_up(BACKLOG);
-        } else if let Some(groups) = &self.groups {
-            self.query = Some(Query(Request::Groups(groups.clone())));
+        let last_cut = match tail.verdict {
+            Verdict::Cut(_, cut) if cut.last_switch == self.last_switch.0 => Some(cut),
+            _ => None,
+        };
+        let may_hold = last_cut.is_some() || self.has_caught_up;
+        self.phase = Phase::Starting(Some((Writer::at(tail.offsets.end), last_cut)));
+        if may_hold {
+            self.query = Some(Query(Request::Groups(self.groups.clone())));
         } else {
-            self.begin_hold(None);
+            self.give_up(BACKLOG);
         }
     }
 
-    fn begin_hold(&mut self, groups: Option<GroupStart>) {
-        let (Some(beginnings), Some(writer)) = (self.beginnings(), self.take_writer()) else {
+    fn begin_hold(&mut self, start: GroupStart) {
+        let started = if let Phase::Starting(started) = &mut self.phase { started.take() } else { None };
+        let (Some(beginnings), Some((writer, last_cut))) = (self.beginnings(), started) else {
             return self.restart("a partition has stopped");
         };
-        let hold = Hold::new(beginnings, self.groups.clone().zip(groups));
+        let mut hold = Hold::new(beginnings, self.groups.clone(), start, self.last_switch);
+        if let Some(cut) = last_cut {
+            hold.remember(&cut);
+        }
         let fetches = vec![None; hold.partitions.len()];
         let publisher = Publisher::new(self.now.instant);
         self.enter(Phase::Holding(Box::new(Holding { hold, publisher, writer, fetches })));
@@ -366,6 +385,7 @@ impl<C: BatchClient> Gate<C> {
                     holding.hold.on_journaled(cut);
                     self.trim_before = Some(cut.batches_from);
                     self.unknown_topics = 0;
+                    self.stall = None;
                     if std::mem::take(&mut self.attempts) > 0 {
                         tracing::info!(route = %self.route, "the route has a new consistent point");
                     }
@@ -445,15 +465,17 @@ impl<C: BatchClient> Gate<C> {
 
     fn on_groups_failed(&mut self, error: &Error) {
         match error.kind {
-            ErrorKind::TopicDenied => self.give_up(
-                "the fleet may not read topic __consumer_offsets at the source; grant Read on it, or set --no-groups",
-            ),
+            ErrorKind::TopicDenied => {
+                self.give_up("the fleet may not read topic __consumer_offsets at the source; grant it Read")
+            }
             ErrorKind::UnknownTopic if self.unknown_topics < UNKNOWN_TOPICS_MAX => {
                 self.unknown_topics += 1;
                 self.restart(&error.to_string());
             }
             ErrorKind::UnknownTopic | ErrorKind::Unsupported | ErrorKind::ClusterDenied | ErrorKind::Corrupt => {
-                self.give_up(&format!("the source does not show the commits of groups ({error}); set --no-groups"));
+                self.give_up(&format!(
+                    "the source does not show the commits of groups ({error}); set --consistent off"
+                ));
             }
             _ => self.restart(&error.to_string()),
         }
@@ -470,6 +492,7 @@ impl<C: BatchClient> Gate<C> {
 
     fn open(&mut self) {
         self.has_caught_up = false;
+        self.stall = None;
         self.enter(Phase::Open { check_at: self.now.instant + OPEN_BACKOFF.delay(self.attempts) });
         self.attempts = self.attempts.saturating_add(1);
         (0..self.members.len()).for_each(|index| self.serve(index));
@@ -480,8 +503,14 @@ impl<C: BatchClient> Gate<C> {
         if self.attempts == 0 {
             tracing::info!(route = %self.route, why, "the consistent point stands still");
         }
+        self.stall(why);
         self.enter(Phase::Waiting { until: self.now.instant + RESTART_BACKOFF.delay(self.attempts) });
         self.attempts = self.attempts.saturating_add(1);
+    }
+
+    fn stall(&mut self, why: &str) {
+        let since = self.stall.as_ref().map_or(self.now.instant, |(since, _)| *since);
+        self.stall = Some((since, format!("with --consistent on, all partitions wait: {why}")));
     }
 
     /// Drops the requests of the previous phase, except for those of a writer that continues.
@@ -502,7 +531,7 @@ impl<C: BatchClient> Gate<C> {
 
     fn writer(&mut self) -> Option<&mut Writer> {
         match &mut self.phase {
-            Phase::Starting(writer) => writer.as_mut(),
+            Phase::Starting(started) => started.as_mut().map(|(writer, _)| writer),
             Phase::Holding(holding) => Some(&mut holding.writer),
             Phase::Opening(writer) => Some(writer),
             Phase::Waiting { .. } | Phase::Open { .. } => None,

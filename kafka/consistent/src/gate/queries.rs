@@ -34,7 +34,7 @@ pub(super) enum Response {
 }
 
 /// Where the reading of `__consumer_offsets` begins, and the offsets that groups had afterwards.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct GroupStart {
     pub logs: Vec<(TopicPartition, i64)>,
     pub commits: Vec<OffsetCommit>,

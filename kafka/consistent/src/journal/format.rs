@@ -31,8 +31,10 @@ pub enum Kind {
     NoPromise = 3,
     /// A text that says what the next cut waits for.
     Note = 4,
-    /// A failover has taken the last cut. No worker may write until a `NoPromise` follows.
+    /// A failover has taken the last cut. No worker may write until `Reopened` follows.
     Closed = 5,
+    /// The route runs again. After a cancelled failover, the last cut is still valid.
+    Reopened = 6,
 }
 
 /// The batches that have joined the cut since the previous message.
@@ -67,6 +69,9 @@ pub struct Cut {
     /// Why applications may not stay exact, each with its remedy.
     #[prost(string, repeated, tag = "5")]
     pub flaws: Vec<String>,
+    /// `Consistency::last_switch`.
+    #[prost(uint64, tag = "6")]
+    pub last_switch: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

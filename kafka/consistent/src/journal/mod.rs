@@ -1,7 +1,7 @@
 //! The journal: a topic with one partition at the target, from which a failover completes the last cut.
 //!
 //! ```text
-//!   Batches Cut  Batches Cut  Cut  Note  Batches Cut  Closed  NoPromise  Batches Cut
+//!   Batches Cut  Batches Cut  Cut  Note  Batches Cut  Closed  Reopened  NoPromise  Batches Cut
 //! ```
 //!
 //! A *message* is split into *parts*, one for each record. A part names the offset at which it must land, and counts

@@ -77,16 +77,17 @@ impl Journal<'_> {
         Ok(batches)
     }
 
-    /// Appends a short message, unless somebody has written behind the tail.
-    pub fn append(&self, client: &mut dyn BatchClient, tail: &Tail, kind: Kind, text: &str) -> Result<(), Error> {
+    /// Appends an empty message, unless somebody has written behind the tail.
+    pub fn append(&self, client: &mut dyn BatchClient, tail: &Tail, kind: Kind) -> Result<(), Error> {
         let mut writer = Writer::at(tail.offsets.end);
-        writer.append(kind, text.into());
+        writer.append(kind, Vec::new());
         let batch = writer.next_batch(now_ms()).expect("each message has a part");
         writer.on_written(write_all(client, vec![(self.partition, batch)]).remove(0))
     }
 
     async fn read_backwards(&self, mut tail: Tail) -> Result<Tail, Error> {
         let mut end = tail.offsets.end;
+        let mut is_reopened = false;
         while end > tail.offsets.start {
             let Some(last) = self.parts(end - 1..end).await?.and_then(|mut parts| parts.pop()) else {
                 end -= 1;
@@ -106,8 +107,9 @@ impl Journal<'_> {
                 Kind::Cut => Verdict::Cut(end, Cut::decode(message).map_err(damaged)?),
                 Kind::NoPromise => Verdict::NoPromise(text()),
                 Kind::Unknown => Verdict::NoPromise("a later release has written the journal".to_owned()),
-                Kind::Note | Kind::Closed | Kind::Batches => {
-                    tail.is_closed |= kind == Kind::Closed;
+                Kind::Note | Kind::Closed | Kind::Reopened | Kind::Batches => {
+                    is_reopened |= kind == Kind::Reopened;
+                    tail.is_closed |= kind == Kind::Closed && !is_reopened;
                     tail.note = tail.note.or_else(|| (kind == Kind::Note).then(text));
                     continue;
                 }

@@ -87,7 +87,7 @@ impl Cuts {
                 site.world.note("journal", String::from_utf8_lossy(message));
                 self.last = None;
             }
-            Kind::Note | Kind::Closed | Kind::Unknown => {}
+            Kind::Note | Kind::Closed | Kind::Reopened | Kind::Unknown => {}
         }
     }
 

@@ -9,16 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::clock::utc;
+use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
-use consistent::failover::{TargetTopic, Topics};
+use consistent::failover::{Scope, TargetTopic, Topics};
 use consistent::journal::{self, Journal, Kind, Tail};
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::batches::BatchClient;
 use kafka_core::client::reader::{IsolationLevel, ReadClusters, Reader};
 use kafka_core::error::{Error, ErrorKind};
 use model::condition::{Code, Condition};
-use model::table::{State, SwitchPlan};
+use model::table::{Handover, State, SwitchPlan};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -50,7 +51,7 @@ struct Findings {
 pub struct JournalView {
     pub partition: TopicPartition,
     pub target: ClusterConfig,
-    pub topics: Topics,
+    pub scope: Scope,
     settings: RouteSettings,
     /// Whether workers should write it.
     is_running: bool,
@@ -61,14 +62,18 @@ impl JournalView {
     pub fn of(state: &State, name: &RouteName) -> Option<Self> {
         let route =
             state.routes().get(name).filter(|route| route.settings.options.consistent && route.is_in_service())?;
-        let topics = state.active_topics(name).map(|(source, topic)| {
-            let id = topic.facts.map(|facts| facts.target_topic_id).unwrap_or_default();
-            (source.clone(), TargetTopic { name: topic.target.clone(), id })
-        });
+        let deleted = state.deleted_topics(name);
+        let topics =
+            state.active_topics(name).filter(|(source, _)| !deleted.contains(*source)).map(|(source, topic)| {
+                let id = topic.facts.map(|facts| facts.target_topic_id).unwrap_or_default();
+                (source.clone(), TargetTopic { name: topic.target.clone(), id })
+            });
+        let topics = Topics::from_iter(topics);
+        let flaws = Vec::from_iter(stranded_at_target(state, &route.settings, &topics));
         Some(Self {
             partition: journal::partition(TopicName::journal(state.fleet(), name)),
             target: state.clusters().get(&route.settings.target)?.clone(),
-            topics: topics.collect(),
+            scope: Scope { topics, last_switch: route.knows_marks_until(), flaws },
             settings: route.settings.clone(),
             is_running: route.is_running() && !route.fails_over(&BTreeSet::new()),
         })
@@ -82,6 +87,20 @@ impl JournalView {
     pub fn writer(&self, access: &dyn ClusterAccess) -> Result<Box<dyn BatchClient>, Error> {
         access.batch_client(&self.target, &self.target)
     }
+}
+
+/// An earlier failover in the other direction can have left transactions there that the source lacks.
+fn stranded_at_target(state: &State, settings: &RouteSettings, topics: &Topics) -> Option<String> {
+    let has_stranded = |handover: &Handover| {
+        let mut handed = topics.values().filter_map(|topic| handover.topics.get(&topic.name));
+        handover.is_failover && handed.any(|topic| topic.records() > 0 || !topic.is_confirmed())
+    };
+    let mut opposite = state.routes().iter().filter(|(_, other)| other.settings.source == settings.target);
+    let (name, _) = opposite.find(|(_, other)| other.handovers.iter().any(has_stranded))?;
+    Some(format!(
+        "the target may have stranded records; see them with {}",
+        command!("replisome route recover {}", name)
+    ))
 }
 
 pub(crate) fn start(handle: &LeaderHandle, pools: Pools<1>) -> Driving {
@@ -165,12 +184,13 @@ impl Memory {
         admin: &dyn ClusterAdmin,
         access: &dyn ClusterAccess,
     ) -> Result<Findings, Error> {
-        let is_recent = |(at, topics): &(Instant, Topics)| at.elapsed() < PROTECTION_INTERVAL && *topics == view.topics;
+        let is_recent =
+            |(at, topics): &(Instant, Topics)| at.elapsed() < PROTECTION_INTERVAL && *topics == view.scope.topics;
         if view.is_running && !self.protected.as_ref().is_some_and(is_recent) {
             if let Some(why) = topic::provide(view, admin)? {
                 return Ok(Findings::of(Outlook::NoPromise(why)));
             }
-            self.protected = Some((Instant::now(), view.topics.clone()));
+            self.protected = Some((Instant::now(), view.scope.topics.clone()));
         }
         let reader = match self.reader.take() {
             Some((target, reader)) if target == view.target => reader,
@@ -186,12 +206,10 @@ impl Memory {
             _ => error.with_acl_hint("Read"),
         })?;
         if tail.is_closed && view.is_running {
-            let why = "the route has just started again; let it catch up";
-            journal.append(&mut *view.writer(access)?, &tail, Kind::NoPromise, why)?;
-            return Ok(Findings::of(Outlook::NoPromise(why.to_owned())));
+            journal.append(&mut *view.writer(access)?, &tail, Kind::Reopened)?;
         }
         self.reader = Some((view.target.clone(), reader));
-        Ok(Findings { outlook: outlook(&tail, &view.topics, copied), waiting_for: tail.note })
+        Ok(Findings { outlook: outlook(&tail, &view.scope, copied), waiting_for: tail.note })
     }
 }
 
@@ -202,8 +220,8 @@ impl Findings {
 }
 
 /// `copied` has the acked offset of each source partition.
-fn outlook(tail: &Tail, topics: &Topics, copied: &BTreeMap<TopicPartition, i64>) -> Outlook {
-    let cut = match tail.cut(topics) {
+fn outlook(tail: &Tail, scope: &Scope, copied: &BTreeMap<TopicPartition, i64>) -> Outlook {
+    let cut = match tail.cut(scope) {
         Ok((_, cut)) => cut,
         Err(why) => return Outlook::NoPromise(why),
     };
@@ -211,7 +229,7 @@ fn outlook(tail: &Tail, topics: &Topics, copied: &BTreeMap<TopicPartition, i64>)
         let source = TopicName::new(&*topic.source).map(|topic| TopicPartition::new(topic, Partition(number)));
         source.is_ok_and(|source| copied.get(&source).is_some_and(|offset| *offset > partition.frontier))
     });
-    let flaws = cut.flaws_for(topics);
+    let flaws = cut.flaws_for(scope);
     if !flaws.is_empty() {
         Outlook::NoPromise(flaws.join("; "))
     } else if is_overtaken {

@@ -27,7 +27,7 @@ const CONFIGS: [(&str, &str); 6] = [
 /// Returns why there is none.
 pub(super) fn provide(view: &JournalView, admin: &dyn ClusterAdmin) -> Result<Option<String>, Error> {
     let name = &view.partition.topic;
-    let targets = Vec::from_iter(view.topics.values().map(|topic| topic.name.clone()));
+    let targets = Vec::from_iter(view.scope.topics.values().map(|topic| topic.name.clone()));
     let mut described = admin.describe_topics(&[&targets[..], std::slice::from_ref(name)].concat())?;
     let exists = match described.pop().expect("each topic has a result") {
         Ok(_) => true,

@@ -29,10 +29,11 @@ impl State {
             tags_copies: settings.tags_copies,
             recovers: route.recovers.as_ref().map(|recovers| recovers.route.clone()),
             last_switch: Some(route.knows_marks_until()),
-            consistency: settings
-                .options
-                .consistent
-                .then(|| Consistency { topics: self.topics_of_cut(name), groups: settings.groups.clone() }),
+            consistency: settings.options.consistent.then(|| Consistency {
+                topics: self.topics_of_cut(name),
+                groups: settings.groups.clone().unwrap_or_default(),
+                last_switch: route.knows_marks_until(),
+            }),
         })
     }
 

@@ -193,6 +193,10 @@ fn add_needs(
     }
     let mut notes = add_groups(reverse_route, known, proposed)?;
     notes.extend(add_schemas(reverse_route, known, proposed));
+    if proposed.options.consistent && !known.options.consistent {
+        let update = common::command!("replisome route update {} --consistent on", reverse_route);
+        notes.push(format!("a failover of route {reverse_route} would not be consistent; to change that: {update}"));
+    }
     if !is_paused {
         notes.extend(add_identical_offsets(reverse_route, known, proposed));
         settings::check_engine(reverse_route, known)?;

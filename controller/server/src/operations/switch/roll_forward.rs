@@ -41,7 +41,7 @@ impl Execution<'_> {
             return Ok(());
         }
         self.work.cut = Some(match self.complete_cut(view).await? {
-            Err(error) if error.is_retryable() => return Err(self.wait_for_journal(&error)),
+            Err(error) if may_pass(&error) => return Err(self.wait_for_journal(&error)),
             result => result.map_err(|error| error.to_string()),
         });
         Ok(())
@@ -58,7 +58,7 @@ impl Execution<'_> {
                 let commit = move |admin: &dyn ClusterAdmin| offsets.commit(admin, |group| use_of(&route, group));
                 match self.server.probes.send(view.target, TIMEOUT, commit).await {
                     Ok(more) => flaws.extend(more),
-                    Err(error) if error.is_retryable() => return Err(self.wait_for_journal(&error)),
+                    Err(error) if may_pass(&error) => return Err(self.wait_for_journal(&error)),
                     Err(error) => flaws.push(format!("the groups cannot get their offsets: {error}")),
                 }
                 if flaws.is_empty() { Ok(point_ms) } else { Err(flaws.join("; ")) }
@@ -85,9 +85,9 @@ impl Execution<'_> {
     }
 
     async fn complete_cut(&self, view: JournalView) -> Result<Result<CompletedCut, Error>, Interruption> {
-        let topics = view.topics.clone();
+        let scope = view.scope.clone();
         let prepared =
-            self.with_journal(view.clone(), move |journal, connect| RollForward::prepare(journal, connect, &topics));
+            self.with_journal(view.clone(), move |journal, connect| RollForward::prepare(journal, connect, &scope));
         let mut cut = match prepared.await {
             Ok(cut) => cut,
             Err(error) => return Ok(Err(error)),
@@ -163,6 +163,11 @@ pub fn recorded_verdict(state: &State, name: &RouteName) -> Option<String> {
     let texts =
         state.events().into_iter().filter_map(|event| Some((event.revision, event.event.text.strip_prefix(&prefix)?)));
     texts.max().map(|(_, text)| text.to_owned())
+}
+
+/// Without a login at the target, the failover cannot go on either.
+fn may_pass(error: &Error) -> bool {
+    error.is_retryable() || matches!(error.kind, ErrorKind::Authentication | ErrorKind::Protocol)
 }
 
 fn event_prefix(route: &RouteName) -> String {

@@ -170,6 +170,7 @@ impl Execution<'_> {
         }
         self.work.searches = OpenSearches::default();
         self.work.schemas = None;
+        self.work.cut = None;
         self.change(change).await?;
         Ok(None)
     }
