@@ -18,6 +18,7 @@ pub mod child;
 pub mod cluster_check;
 pub mod compare;
 pub mod contents;
+pub mod distant_cluster;
 pub mod dns_name;
 pub mod engine;
 pub mod fence;

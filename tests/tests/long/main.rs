@@ -4,6 +4,7 @@
 mod backlogs;
 mod compacted_transactions;
 mod company;
+mod consistent;
 mod disaster_manual;
 mod durable_topics;
 mod fence;
