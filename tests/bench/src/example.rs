@@ -6,8 +6,8 @@ use crate::cases::CASES;
 use crate::report::{Figure, Report};
 use crate::steady::STREAMS;
 use crate::{
-    controllers, failover, identical_offsets, lifecycle, many_groups, many_routes, many_topics, moves, subjects,
-    workers,
+    consistent, controllers, failover, identical_offsets, lifecycle, many_groups, many_routes, many_topics, moves,
+    subjects, workers,
 };
 
 /// A complete run.
@@ -59,6 +59,7 @@ pub fn results(case: &str) -> Report {
         many_routes::NAME | many_groups::NAME => report.many_routes = figures,
         many_topics::NAME => report.many_topics = figures,
         workers::NAME => report.workers = figures,
+        consistent::NAME => report.consistent = figures,
         identical_offsets::NAME => report.identical_offsets = figures,
         subjects::NAME | subjects::DISTANT_NAME => report.subjects = figures,
         controllers::NAME => report.controllers = figures,

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! The ratios are the result, because the machine and the brokers are the same for all copiers.
-//! The cases `workers`, `lifecycle`, `identical-offsets`, `subjects`, `subjects-60ms` and `many-…` measure only
-//! Replisome, on brokers of their own. The case `controllers` needs no brokers.
+//! The cases `workers`, `lifecycle`, `consistent`, `identical-offsets`, `subjects`, `subjects-60ms` and `many-…`
+//! measure only Replisome, on brokers of their own. The case `controllers` needs no brokers.
 //!
 //! Each finished case goes into the store, and all output is made from the store. So a run that was interrupted and
 //! continued has the same tables and plots as any other.
@@ -18,6 +18,7 @@ mod backlog;
 mod behind;
 mod brokers;
 mod cases;
+mod consistent;
 mod controllers;
 mod copiers;
 #[cfg(test)]
@@ -166,7 +167,13 @@ fn case_names() -> Vec<&'static str> {
     names.extend([failover::NAME, moves::NAME, workers::NAME]);
     names.extend(STREAMS.iter().map(|stream| stream.name));
     names.extend([lifecycle::NAME, many_routes::NAME, many_groups::NAME, many_topics::NAME]);
-    names.extend([identical_offsets::NAME, subjects::NAME, subjects::DISTANT_NAME, controllers::NAME]);
+    names.extend([
+        consistent::NAME,
+        identical_offsets::NAME,
+        subjects::NAME,
+        subjects::DISTANT_NAME,
+        controllers::NAME,
+    ]);
     names
 }
 

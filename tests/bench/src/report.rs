@@ -31,6 +31,7 @@ pub struct Report {
     pub many_routes: Vec<Figure>,
     pub many_topics: Vec<Figure>,
     pub workers: Vec<Figure>,
+    pub consistent: Vec<Figure>,
     pub identical_offsets: Vec<Figure>,
     pub subjects: Vec<Figure>,
     pub controllers: Vec<Figure>,
@@ -217,6 +218,7 @@ impl Report {
             many_routes,
             many_topics,
             workers,
+            consistent,
             identical_offsets,
             subjects,
             controllers,
@@ -229,6 +231,7 @@ impl Report {
         self.many_routes.extend(many_routes);
         self.many_topics.extend(many_topics);
         self.workers.extend(workers);
+        self.consistent.extend(consistent);
         self.identical_offsets.extend(identical_offsets);
         self.subjects.extend(subjects);
         self.controllers.extend(controllers);
@@ -236,7 +239,8 @@ impl Report {
 
     pub fn is_empty(&self) -> bool {
         let has_copier = !self.steady.is_empty() || !self.copies.is_empty() || !self.failover.is_empty();
-        !has_copier && self.moves.is_empty() && self.lifecycle.is_empty() && self.figure_tables().next().is_none()
+        let has_own_table = !self.moves.is_empty() || !self.lifecycle.is_empty() || !self.consistent.is_empty();
+        !has_copier && !has_own_table && self.figure_tables().next().is_none()
     }
 
     pub fn copy(&self, case: &str, copier: Copier) -> Option<&Row> {
@@ -328,6 +332,9 @@ impl fmt::Display for Report {
         }
         let healthy = self.lifecycle.iter().filter(|step| step.name == lifecycle::HEALTHY);
         table(f, requests::HEADER, healthy.flat_map(|step| step.by_request_type.cells(&step.name)))?;
+        if !self.consistent.is_empty() {
+            write!(f, "\n\n{}", tables::side_by_side(&self.consistent))?;
+        }
         self.figure_tables().try_for_each(|figures| write!(f, "\n\n{}", tables::figures(figures)))
     }
 }

@@ -14,8 +14,8 @@ use crate::setup::Setup;
 use crate::steady::{STREAMS, Stream, Streams};
 use crate::store::Store;
 use crate::{
-    Args, backlog, controllers, failover, identical_offsets, lifecycle, many_groups, many_routes, many_topics, moves,
-    subjects, workers,
+    Args, backlog, consistent, controllers, failover, identical_offsets, lifecycle, many_groups, many_routes,
+    many_topics, moves, subjects, workers,
 };
 
 pub struct Run<'a> {
@@ -48,6 +48,9 @@ impl Run<'_> {
         if self.is_pending(identical_offsets::NAME) {
             let figures = identical_offsets::measure(args.size);
             self.finish(identical_offsets::NAME, Report { identical_offsets: figures, ..Report::default() });
+        }
+        if self.is_pending(consistent::NAME) {
+            self.finish(consistent::NAME, Report { consistent: consistent::measure(args.size), ..Report::default() });
         }
         if self.is_pending(subjects::NAME) {
             self.finish(subjects::NAME, Report { subjects: subjects::measure(args.size), ..Report::default() });
@@ -165,7 +168,8 @@ pub fn isolate_if_needed(cases: &[&str]) {
 pub fn has_far_links(cases: &[&str]) -> bool {
     let streams = STREAMS.iter().filter(|stream| cases.contains(&stream.name));
     let mut links = backlogs(cases).into_iter().map(|case| case.link).chain(streams.map(Stream::link));
-    cases.contains(&moves::NAME) || cases.contains(&workers::NAME) || links.any(|link| link.round_trip().is_some())
+    [moves::NAME, workers::NAME, consistent::NAME].iter().any(|name| cases.contains(name))
+        || links.any(|link| link.round_trip().is_some())
 }
 
 fn backlogs(names: &[&str]) -> Vec<&'static Case> {

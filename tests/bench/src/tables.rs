@@ -1,5 +1,7 @@
 //! The Markdown of the manual's regions, which have a selection of the figures in `results.md`. Pure.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::behind;
@@ -45,7 +47,7 @@ pub fn benchmarks(setup: &Setup, report: &Report) -> Vec<Region> {
         ("behind", where_behind(report)),
         ("failover", format!("{failover}\n\n{moves}")),
         ("lifecycle", lifecycle_summary(&report.lifecycle)),
-        ("others", figures(others.into_iter().flatten())),
+        ("others", format!("{}\n\n{}", figures(others.into_iter().flatten()), side_by_side(&report.consistent))),
         ("controllers", figures(report.controllers.iter().filter(is_shown))),
     ]
 }
@@ -161,30 +163,49 @@ fn note(figures: &Value) -> String {
 }
 
 pub fn figures<'a>(figures: impl IntoIterator<Item = &'a Figure>) -> String {
-    let rows = figures.into_iter().map(|figure| {
-        let (value, unit) = match figure.unit.as_str() {
-            "B" if figure.value >= 1e6 => (figure.value / 1e6, "MB"),
-            "B" if figure.value >= 1e3 => (figure.value / 1e3, "kB"),
-            "B/s" if figure.value >= 1e3 => (figure.value / 1e3, "kB/s"),
-            "times" => (figure.value, ""),
-            "per second" if figure.value >= 1e6 => (figure.value / 1e6, "million per second"),
-            unit => (figure.value, unit),
-        };
-        let decimals = if value.fract() == 0.0 { 0 } else { decimals(value) };
-        let result = format!("{value:.decimals$} {unit}");
-        [figure.what.clone(), figure.of.clone(), result.trim_end().to_owned()]
-    });
+    let rows = figures.into_iter().map(|figure| [figure.what.clone(), figure.of.clone(), result(figure)]);
     markdown(["measurement", "with", "result"], rows)
+}
+
+/// A row for each measurement, and a column for each variant.
+pub fn side_by_side(figures: &[Figure]) -> String {
+    let distinct = |name: fn(&Figure) -> &String| {
+        let mut seen = BTreeSet::new();
+        Vec::from_iter(figures.iter().map(name).filter(|name| seen.insert(*name)).cloned())
+    };
+    let variants = distinct(|figure| &figure.of);
+    let rows = distinct(|figure| &figure.what).into_iter().map(|what| {
+        let cell = |of: &String| figures.iter().find(|figure| figure.what == what && figure.of == *of).map(result);
+        [vec![what.clone()], variants.iter().map(|of| cell(of).unwrap_or_default()).collect()].concat()
+    });
+    lines(&[&["measurement".to_owned()], &variants[..]].concat(), rows)
+}
+
+fn result(figure: &Figure) -> String {
+    let (value, unit) = match figure.unit.as_str() {
+        "B" if figure.value >= 1e6 => (figure.value / 1e6, "MB"),
+        "B" if figure.value >= 1e3 => (figure.value / 1e3, "kB"),
+        "B/s" if figure.value >= 1e3 => (figure.value / 1e3, "kB/s"),
+        "times" => (figure.value, ""),
+        "per second" if figure.value >= 1e6 => (figure.value / 1e6, "million per second"),
+        unit => (figure.value, unit),
+    };
+    let decimals = if value.fract() == 0.0 { 0 } else { decimals(value) };
+    format!("{value:.decimals$} {unit}").trim_end().to_owned()
 }
 
 fn whole(range: Range) -> String {
     format!("{range:.0}")
 }
 
-/// The columns have no padding, so a new figure changes only its own line.
 fn markdown<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
-    let mut lines = vec![header.join(" | "), ["---"; N].join(" | ")];
-    lines.extend(rows.into_iter().map(|cells| cells.join(" | ")));
+    lines(&header.map(str::to_owned), rows.into_iter().map(Vec::from))
+}
+
+/// The columns have no padding, so a new figure changes only its own line.
+fn lines(header: &[String], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let mut lines = vec![header.join(" | "), vec!["---"; header.len()].join(" | ")];
+    lines.extend(rows.map(|cells| cells.join(" | ")));
     Vec::from_iter(lines.iter().map(|line| format!("| {line} |"))).join("\n")
 }
 
@@ -221,6 +242,13 @@ mod tests {
         assert!(table.contains("| switch | 9.5 |"), "{table}");
         assert!(table.contains("| group sync | 2.0 |"), "{table}");
         assert!(table.contains("the other columns cover 6 syncs"), "{table}");
+    }
+
+    #[test]
+    fn variants_stand_side_by_side_and_a_missing_figure_has_an_empty_cell() {
+        let figures = [("b", "y", 1.0), ("b", "x", 2.0), ("a", "x", 3.0)];
+        let table = side_by_side(&figures.map(|(what, of, value)| Figure::new(what, of, value, "s")));
+        assert_eq!(table, "| measurement | y | x |\n| --- | --- | --- |\n| b | 1 s | 2 s |\n| a |  | 3 s |");
     }
 
     #[test]
