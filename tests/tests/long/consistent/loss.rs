@@ -199,6 +199,10 @@ impl<'a, 'c> Loss<'a, 'c> {
             let difference = Difference::between(&of_west(west), &[of_west(live), of_west(recovered)].concat());
             assert_eq!(difference, Difference::default(), "the live and the recovered {topic}, after {recovery}");
         }
+        // Kafka Streams can compute a stranded balance again.
+        let balances = [of_west(&live.balances), of_west(&recovered.balances)].concat();
+        let missing = Difference::between(&of_west(&west.balances), &balances).missing;
+        assert!(missing.is_empty(), "the balances {missing:?} are neither live nor recovered, after {recovery}");
         self.log(format_args!("{} transfers are recovered", recovered.debits.len()));
     }
 
