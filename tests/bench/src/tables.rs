@@ -1,7 +1,5 @@
 //! The Markdown of the manual's regions, which have a selection of the figures in `results.md`. Pure.
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 
 use crate::behind;
@@ -170,8 +168,17 @@ pub fn figures<'a>(figures: impl IntoIterator<Item = &'a Figure>) -> String {
 /// A row for each measurement, and a column for each variant.
 pub fn side_by_side(figures: &[Figure]) -> String {
     let distinct = |name: fn(&Figure) -> &String| {
-        let mut seen = BTreeSet::new();
-        Vec::from_iter(figures.iter().map(name).filter(|name| seen.insert(*name)).cloned())
+        let mut names: Vec<String> = Vec::new();
+        let mut next = 0;
+        // A new name follows that of the figure before it.
+        for name in figures.iter().map(name) {
+            let known = names.iter().position(|known| known == name);
+            if known.is_none() {
+                names.insert(next, name.clone());
+            }
+            next = known.unwrap_or(next) + 1;
+        }
+        names
     };
     let variants = distinct(|figure| &figure.of);
     let rows = distinct(|figure| &figure.what).into_iter().map(|what| {
@@ -246,9 +253,11 @@ mod tests {
 
     #[test]
     fn variants_stand_side_by_side_and_a_missing_figure_has_an_empty_cell() {
-        let figures = [("b", "y", 1.0), ("b", "x", 2.0), ("a", "x", 3.0)];
+        let figures = [("b", "y", 1.0), ("c", "y", 4.0), ("b", "x", 2.0), ("a", "x", 3.0)];
         let table = side_by_side(&figures.map(|(what, of, value)| Figure::new(what, of, value, "s")));
-        assert_eq!(table, "| measurement | y | x |\n| --- | --- | --- |\n| b | 1 s | 2 s |\n| a |  | 3 s |");
+        let rows =
+            ["| measurement | y | x |", "| --- | --- | --- |", "| b | 1 s | 2 s |", "| a |  | 3 s |", "| c | 4 s |  |"];
+        assert_eq!(Vec::from_iter(table.lines()), rows);
     }
 
     #[test]

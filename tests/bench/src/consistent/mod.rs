@@ -32,7 +32,7 @@ const BACKLOG_BYTES: f64 = 1e9;
 const PARTITIONS: i32 = 6;
 const WARM_UP: Duration = Duration::from_secs(4);
 const LIGHT_DURATION: Duration = Duration::from_secs(10);
-const HEAVY_DURATION: Duration = Duration::from_secs(8);
+const HEAVY_DURATION: Duration = Duration::from_secs(12);
 /// The heavy loads, as parts of the ordinary route's speed with the backlog.
 const SHARES: [(&str, f64); 3] = [("half", 0.5), ("a quarter", 0.25), ("an eighth", 0.125)];
 /// A route carries a heavy load if it has copied all of it so soon after its end, and has always had its consistent point.
@@ -176,11 +176,13 @@ impl<'a> Variant<'a> {
         Copier::Batches.assert_copied(&contents::hashes(brokers.source.bootstrap(), topic), target, topic);
         let what = "1,000 records/s";
         let latencies = &latencies[warm_up.records() as usize..];
+        let records = load.records() as f64;
+        self.add(&format!("{what}: load that the producers reach"), records / seconds, "per second");
         self.add(&format!("{what}: median latency"), percentile(latencies, 50), "ms");
         self.add(&format!("{what}: p99 latency"), percentile(latencies, 99), "ms");
         self.add_reports(what, &reports);
-        self.add(&format!("{what}: source link"), usage.source.link_bytes as f64 / seconds, "B/s");
-        self.add(&format!("{what}: target link"), usage.target.link_bytes as f64 / seconds, "B/s");
+        self.add(&format!("{what}: source link, per record"), usage.source.link_bytes as f64 / records, "B");
+        self.add(&format!("{what}: target link, per record"), usage.target.link_bytes as f64 / records, "B");
     }
 
     /// Starts a fleet with one worker, whose only route copies these topics, the input and the group.
