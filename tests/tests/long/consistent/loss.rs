@@ -105,14 +105,14 @@ impl<'a, 'c> Loss<'a, 'c> {
 
     /// Returns the time up to which the route claims to have everything.
     fn approach_the_loss(&mut self) -> i64 {
-        let mut point_ms = self.wait_for_a_new_point();
+        self.wait_for_a_new_point();
         if !self.is_consistent {
             self.wait_for_offsets(self.stage.east.bootstrap());
         }
         if self.kind == Kind::SiteAfterRestart {
             self.kill_workers();
             self.fleet.workers.iter_mut().for_each(Node::start);
-            point_ms = self.wait_for_a_new_point();
+            self.wait_for_a_new_point();
         }
         let Stage { applications, east_link, random, .. } = &mut *self.stage;
         applications.wait_for_more_leader_changes(1);
@@ -122,7 +122,8 @@ impl<'a, 'c> Loss<'a, 'c> {
         }
         // The loss comes at any time between two changes of leaders.
         applications.wait_for_more_transfers(random.below(150));
-        point_ms
+        let [recovery_point, consistent_point] = self.points_ms();
+        recovery_point.max(consistent_point).expect("the route still has a point")
     }
 
     fn lose_west(&mut self) -> Acknowledged {
@@ -213,22 +214,23 @@ impl<'a, 'c> Loss<'a, 'c> {
         self.log(format_args!("failed back: {}", verdict.stdout.trim()));
     }
 
-    /// Waits until the route claims to have everything up to a time after this call, and returns that time.
+    /// Waits until the route claims to have everything up to a time after this call.
     #[track_caller]
-    fn wait_for_a_new_point(&self) -> i64 {
+    fn wait_for_a_new_point(&self) {
         let now_ms = millis_ago(Duration::ZERO);
-        let point_ms = wait::until("the route has a new point", 2 * TIMEOUT, || {
-            let route = self.fleet.json_or_none(&["route", "describe", &self.name])?;
-            let point_ms = if self.is_consistent {
-                route["consistent_point_ms"].as_i64()?
-            } else {
-                let point = route["failover_loss"]["recovery_point"].as_str()?;
-                point.parse::<jiff::Timestamp>().expect("a time").as_millisecond()
-            };
-            (point_ms > now_ms).then_some(point_ms)
+        wait::until_true("the route has a new point", 2 * TIMEOUT, || {
+            let [recovery_point, consistent_point] = self.points_ms();
+            let point = if self.is_consistent { consistent_point } else { recovery_point };
+            point > Some(now_ms)
         });
         self.log("the route has a new point");
-        point_ms
+    }
+
+    /// The recovery point and the consistent point that the route reports.
+    fn points_ms(&self) -> [Option<i64>; 2] {
+        let route = self.fleet.json_or_none(&["route", "describe", &self.name]).unwrap_or_default();
+        let millis = |time: &str| time.parse::<jiff::Timestamp>().expect("a time").as_millisecond();
+        [route["failover_loss"]["recovery_point"].as_str().map(millis), route["consistent_point_ms"].as_i64()]
     }
 
     /// Waits until each group has offsets for all that it reads.
