@@ -139,7 +139,7 @@ long_on_shared_cores() {
   section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 60m \
     run_group other "$RUST_TEST_THREADS" quick faults
   section_reading "$faults_and_long" "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
-  section_reading "$faults_and_long" "three brokers" within 20m run_group three_brokers "$threads_with_many_brokers" faults long
+  section_reading "$faults_and_long" "three brokers" within 60m run_group three_brokers "$threads_with_many_brokers" faults long
   section_reading tests/tests/long "tests at scale, and with other programs" within 60m run_group other "$RUST_TEST_THREADS" long
   section_reading "$faults_and_long *.md docs/images" "the commands of the manual" within 30m \
     run_group documents "$RUST_TEST_THREADS" faults long
@@ -175,6 +175,8 @@ group_of() { # BINARY TEST
     echo documents
   elif [[ $module == broker_outages || $module == three_brokers ]]; then
     echo "$module"
+  elif [[ $module == consistent ]]; then
+    echo three_brokers
   else
     echo other
   fi

@@ -239,5 +239,5 @@ fn a_route_says_why_it_has_no_consistent_point_and_still_copies() {
     assert_eq!(journals(&Admin::new(east.bootstrap())), [""; 0]);
     assert_copies("after-exposure");
     let failover = fleet.ok(&words("route switch r --now"));
-    assert!(failover.contains("the target is not consistent"), "{failover}");
+    assert!(failover.contains("cluster east is not consistent: the route has no journal"), "{failover}");
 }

@@ -102,7 +102,10 @@ impl RollForward {
     /// # Errors
     /// If it is not retryable, the cut cannot be completed. The text says why.
     pub fn prepare(journal: Journal<'_>, connect: Connect<'_>, scope: &Scope) -> Result<Self, Error> {
-        let mut tail = journal.tail()?;
+        let mut tail = journal.tail().map_err(|error| match error.kind {
+            ErrorKind::UnknownTopic => no_promise("the route has no journal"),
+            _ => error,
+        })?;
         if !tail.is_closed {
             journal.append(&mut *connect()?, &tail, Kind::Closed)?;
             tail = journal.tail()?;

@@ -63,9 +63,11 @@ struct Run {
 impl HeldLog {
     /// It gets the batches from `start` on. The partition asks for those from `requested` on.
     pub fn new(start: i64, requested: i64, copied: Copied) -> Self {
+        // After a failed write, a partition returns to its last copy. Only offsets without records can follow that.
+        let floor = if start == copied.acked_offset { start.min(copied.syncs.newest().source) } else { start };
         Self {
             batches: VecDeque::new(),
-            floor: start,
+            floor,
             served_until: requested,
             fetch_offset: None,
             copied,

@@ -62,7 +62,11 @@ pub async fn start(
         // The steps wait for the fence.
         let awaits_fence = !plan.starts_rolling()
             && fence::why_target_is_closed(&leading.handle, &route, &plan.topics).await.is_some();
-        return Ok(Report::new(if awaits_fence { SwitchState::Paused } else { final_state(&plan) }));
+        let notes = Vec::from_iter(roll_forward::recorded_verdict(&leading.handle.state(), &route));
+        return Ok(Report {
+            notes,
+            ..Report::new(if awaits_fence { SwitchState::Paused } else { final_state(&plan) })
+        });
     }
     let topics = plan.topics.clone();
     let conditions = check_before_wait(server, &route, &plan).await?;
