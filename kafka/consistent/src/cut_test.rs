@@ -353,7 +353,7 @@ fn judge(kafka: &Kafka, batches: &BTreeSet<Place>, offsets: &BTreeMap<(String, u
 }
 
 proptest! {
-    #![proptest_config(seeded::cases(200))]
+    #![proptest_config(seeded::cases(600))]
 
     #[test]
     fn each_published_cut_is_whole_and_closed_under_reads(steps in steps()) {

@@ -168,6 +168,9 @@ fn a_failover_completes_whole_transactions_and_the_others_are_recovered() {
     let recovered = TOPICS.map(|topic| values(east.bootstrap(), &format!("{topic}.recovered")));
     assert_eq!(recovered, [["slow"], ["slow"], ["open"]]);
     wait_for_a_new_point(&sites.fleet, "r-back");
+    assert!(
+        sites.run("route switch r-back --now --dry-run --all").contains("keeps what an earlier failover has stranded")
+    );
     sites.ok("route switch r-back");
     assert_eq!(values(west.bootstrap(), DEBITS), ["first", "second", "slow", "quick", "at-east"]);
     wait_for_a_new_point(&sites.fleet, "r");

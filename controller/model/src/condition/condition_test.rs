@@ -126,7 +126,16 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
         // `status` has the topics that wait, or that keep less.
         &[SourceReplaced, TargetReplaced, CopiesExpired],
         // The switch has the effect: ACLs or records are missing, or a group is ahead or in use.
-        &[AclsNotSynced, GroupsDiverged, ClaimsFailed, OffsetsPreparing, GapsTooSlow, ClusterLost, ClusterUnreachable],
+        &[
+            AclsNotSynced,
+            GroupsDiverged,
+            ClaimsFailed,
+            OffsetsPreparing,
+            GapsTooSlow,
+            ConsistencyWaits,
+            ClusterLost,
+            ClusterUnreachable,
+        ],
         // Only the start of a rolling switch checks these.
         &[RollingRefused, RollingLostWorkers, ProducerIdsHidden, ScratchTopicLeft, OneWayTopics],
         // Its end has the topics that wait or are behind.

@@ -264,7 +264,8 @@ async fn clusters_that_do_not_respond_are_added_with_a_note() {
         let status = admin.clone().get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
         status.problems.into_iter().find(|problem| problem.what.contains("route r"))
     });
-    assert!(problem.await.remedy.contains("brokers"));
+    let problem = problem.await;
+    assert!(problem.remedy.contains("brokers"), "{problem:?}");
     let routes = admin.list_routes(v1::ListRoutesRequest::default()).await.unwrap().into_inner().routes;
     assert!(routes[0].state == "failing" && !routes[0].trouble.is_empty(), "{routes:?}");
 }

@@ -66,7 +66,9 @@ impl Tail {
             Verdict::Cut(offset, cut) => (*offset, cut),
             Verdict::NoPromise(why) => return Err(why.clone()),
             Verdict::Nothing => {
-                return Err("no worker has written the journal yet; if that lasts, grant the fleet Write on it".into());
+                return Err(
+                    "no worker has written the journal yet; that needs the source, and the permission Write".into()
+                );
             }
         };
         if cut.last_switch != last_switch.0 {

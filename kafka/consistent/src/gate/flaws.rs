@@ -47,8 +47,8 @@ impl Flaws {
         let mut flaws = Vec::new();
         if !self.old_transactions.is_empty() {
             flaws.push(format!(
-                "producers use transactions version 1 in {}; they need Java clients 4.0 or later, and brokers with \
-                 transaction.version 2",
+                "producers have used transactions version 1 in {} within a minute; they need Java clients 4.0 or \
+                 later, and brokers with transaction.version 2",
                 listed(self.old_transactions.keys())
             ));
         }

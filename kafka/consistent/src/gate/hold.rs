@@ -228,9 +228,11 @@ impl Hold {
         let groups = self.group_cuts();
         let is_behind = |offset: &OffsetCut| {
             let is_before_anchor = offset.source_offset < self.logs[offset.log as usize].anchor().source;
-            offset.is_transactional && is_before_anchor && offset.target_offset.is_none()
+            is_before_anchor && offset.target_offset.is_none()
         };
-        let behind = groups.iter().filter(|group| group.offsets.iter().any(is_behind));
+        // The offsets from before the hold do not show how they were committed.
+        let transactional = groups.iter().filter(|group| group.offsets.iter().any(|offset| offset.is_transactional));
+        let behind = transactional.filter(|group| group.offsets.iter().any(is_behind));
         let flaws = self.flaws.describe(point_ms, &BTreeSet::from_iter(behind.map(|group| &*group.name)));
         let (topics, last_switch) = (self.topic_cuts(), self.last_switch.0);
         Some((Batches { logs }, journal::Cut { point_ms, batches_from, topics, groups, flaws, last_switch }))

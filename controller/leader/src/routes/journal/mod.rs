@@ -19,7 +19,7 @@ use kafka_core::client::batches::BatchClient;
 use kafka_core::client::reader::{IsolationLevel, ReadClusters, Reader};
 use kafka_core::error::{Error, ErrorKind};
 use model::condition::{Code, Condition};
-use model::table::{Handover, State, SwitchPlan};
+use model::table::{HandedTopic, Route, SettledRecords, State, SwitchPlan};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -35,7 +35,7 @@ const PROTECTION_INTERVAL: Duration = Duration::from_secs(60);
 /// What a failover would deliver, by the last round.
 #[derive(Clone, PartialEq, Debug)]
 enum Outlook {
-    Consistent { point_ms: i64 },
+    Consistent { point_ms: i64, text: String },
     NoPromise(String),
     Unknown(String),
 }
@@ -53,6 +53,8 @@ pub struct JournalView {
     pub target: ClusterConfig,
     pub scope: Scope,
     settings: RouteSettings,
+    /// Whether applications have failed over from the target, which then keeps what was stranded.
+    follows_failover: bool,
     /// Whether workers should write it.
     is_running: bool,
 }
@@ -69,14 +71,33 @@ impl JournalView {
                 (source.clone(), TargetTopic { name: topic.target.clone(), id })
             });
         let topics = Topics::from_iter(topics);
-        let flaws = Vec::from_iter(stranded_at_target(state, &route.settings, &topics));
+        let opposite = || state.routes().iter().filter(|(_, other)| other.settings.source == route.settings.target);
+        let has_stranded = |topic: &HandedTopic| topic.records() > 0 || !topic.is_confirmed();
+        let stranded =
+            opposite().filter(|(_, other)| failed_over(other, &topics).any(has_stranded)).map(|(name, _)| {
+                format!(
+                    "the target may have stranded records; see them with {}",
+                    command!("replisome route recover {}", name)
+                )
+            });
+        let flaws = stranded.collect();
+        let is_target = |settled: &SettledRecords| topics.values().any(|topic| topic.name == settled.topic);
+        let follows_failover = opposite()
+            .any(|(_, other)| failed_over(other, &topics).next().is_some() || other.settled.iter().any(is_target));
         Some(Self {
             partition: journal::partition(TopicName::journal(state.fleet(), name)),
             target: state.clusters().get(&route.settings.target)?.clone(),
             scope: Scope { topics, last_switch: route.knows_marks_until(), flaws },
             settings: route.settings.clone(),
+            follows_failover,
             is_running: route.is_running() && !route.fails_over(&BTreeSet::new()),
         })
+    }
+
+    /// For display.
+    pub fn consistent_as_of(&self, point_ms: i64) -> String {
+        let exception = ", but keeps what an earlier failover has stranded, so its older output can repeat";
+        format!("consistent as of {}{}", utc(point_ms), if self.follows_failover { exception } else { "" })
     }
 
     pub fn reader(&self, access: &dyn ClusterAccess) -> Result<Reader, Error> {
@@ -89,18 +110,10 @@ impl JournalView {
     }
 }
 
-/// An earlier failover in the other direction can have left transactions there that the source lacks.
-fn stranded_at_target(state: &State, settings: &RouteSettings, topics: &Topics) -> Option<String> {
-    let has_stranded = |handover: &Handover| {
-        let mut handed = topics.values().filter_map(|topic| handover.topics.get(&topic.name));
-        handover.is_failover && handed.any(|topic| topic.records() > 0 || !topic.is_confirmed())
-    };
-    let mut opposite = state.routes().iter().filter(|(_, other)| other.settings.source == settings.target);
-    let (name, _) = opposite.find(|(_, other)| other.handovers.iter().any(has_stranded))?;
-    Some(format!(
-        "the target may have stranded records; see them with {}",
-        command!("replisome route recover {}", name)
-    ))
+/// The target topics that a failover of the opposite route has handed over.
+fn failed_over<'a>(opposite: &'a Route, topics: &'a Topics) -> impl Iterator<Item = &'a HandedTopic> {
+    let failovers = opposite.handovers.iter().filter(|handover| handover.is_failover);
+    failovers.flat_map(|handover| topics.values().filter_map(|topic| handover.topics.get(&topic.name)))
 }
 
 pub(crate) fn start(handle: &LeaderHandle, pools: Pools<1>) -> Driving {
@@ -201,7 +214,7 @@ impl Memory {
             // It is created again, or its brokers do not know of it yet.
             ErrorKind::UnknownTopic if view.is_running => {
                 self.protected = None;
-                Error::new(ErrorKind::Other, "it is being created")
+                Error::new(ErrorKind::Other, "it is missing, and is created again")
             }
             _ => error.with_acl_hint("Read"),
         })?;
@@ -209,7 +222,7 @@ impl Memory {
             journal.append(&mut *view.writer(access)?, &tail, Kind::Reopened)?;
         }
         self.reader = Some((view.target.clone(), reader));
-        Ok(Findings { outlook: outlook(&tail, &view.scope, copied), waiting_for: tail.note })
+        Ok(Findings { outlook: outlook(&tail, view, copied), waiting_for: tail.note })
     }
 }
 
@@ -220,8 +233,8 @@ impl Findings {
 }
 
 /// `copied` has the acked offset of each source partition.
-fn outlook(tail: &Tail, scope: &Scope, copied: &BTreeMap<TopicPartition, i64>) -> Outlook {
-    let cut = match tail.cut(scope) {
+fn outlook(tail: &Tail, view: &JournalView, copied: &BTreeMap<TopicPartition, i64>) -> Outlook {
+    let cut = match tail.cut(&view.scope) {
         Ok((_, cut)) => cut,
         Err(why) => return Outlook::NoPromise(why),
     };
@@ -229,20 +242,20 @@ fn outlook(tail: &Tail, scope: &Scope, copied: &BTreeMap<TopicPartition, i64>) -
         let source = TopicName::new(&*topic.source).map(|topic| TopicPartition::new(topic, Partition(number)));
         source.is_ok_and(|source| copied.get(&source).is_some_and(|offset| *offset > partition.frontier))
     });
-    let flaws = cut.flaws_for(scope);
+    let flaws = cut.flaws_for(&view.scope);
     if !flaws.is_empty() {
         Outlook::NoPromise(flaws.join("; "))
     } else if is_overtaken {
         Outlook::NoPromise("the worker copies without writing the journal; grant the fleet Write on it".to_owned())
     } else {
-        Outlook::Consistent { point_ms: cut.point_ms }
+        Outlook::Consistent { point_ms: cut.point_ms, text: view.consistent_as_of(cut.point_ms) }
     }
 }
 
 fn condition(findings: Option<Findings>) -> Condition {
     match findings.map(|findings| findings.outlook) {
-        Some(Outlook::Consistent { point_ms }) => {
-            Condition::ok(Code::NotConsistent, format!("the target would be consistent as of {}", utc(point_ms)))
+        Some(Outlook::Consistent { text, .. }) => {
+            Condition::ok(Code::NotConsistent, format!("the target would be {text}"))
         }
         Some(Outlook::NoPromise(why)) => {
             Condition::failed(Code::NotConsistent, format!("there is no consistent point: {why}"), "")
@@ -264,7 +277,7 @@ impl LeaderHandle {
     pub fn consistent_point_ms(&self, state: &State, route: &RouteName) -> Option<i64> {
         state.routes().get(route).filter(|route| route.settings.options.consistent)?;
         match self.results::<JournalTask>().last(route)?.outlook {
-            Outlook::Consistent { point_ms } => Some(point_ms),
+            Outlook::Consistent { point_ms, .. } => Some(point_ms),
             Outlook::NoPromise(_) | Outlook::Unknown(_) => None,
         }
     }

@@ -54,7 +54,7 @@ pub fn check_format(state: &State) -> Result<(), RequestError> {
     Err(RequestError::Conflict(format!("--consistent on needs the new data format; first run {upgrade}")))
 }
 
-/// Deletes the journal of a route that had these settings. Returns a note if it remains.
+/// Deletes the journal of a route that had these settings. Returns a note, unless there was none.
 pub async fn delete_journal(server: &Server, route: &RouteName, settings: &RouteSettings) -> Option<String> {
     if !settings.options.consistent {
         return None;
@@ -65,9 +65,13 @@ pub async fn delete_journal(server: &Server, route: &RouteName, settings: &Route
         (TopicName::journal(state.fleet(), route), lookup::cluster(&state, &settings.target).ok()?)
     };
     let name = topic.clone();
-    let error = server.probes.send(target, TIMEOUT, move |admin| admin.delete_topic(&name)).await.err()?;
-    (error.kind != ErrorKind::UnknownTopic)
-        .then(|| format!("the journal remains at cluster {} ({error}); delete topic {topic} there", settings.target))
+    match server.probes.send(target, TIMEOUT, move |admin| admin.delete_topic(&name)).await {
+        Ok(()) => Some("the journal is deleted; only the source can give the route a new consistent point".to_owned()),
+        Err(error) if error.kind == ErrorKind::UnknownTopic => None,
+        Err(error) => {
+            Some(format!("the journal remains at cluster {} ({error}); delete topic {topic} there", settings.target))
+        }
+    }
 }
 
 /// The row of a plan that names the option, if the route could have it and its topics are written in transactions.

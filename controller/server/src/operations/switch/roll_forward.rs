@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::batch_filter::CopiedAhead;
-use common::clock::utc;
 use common::command;
 use common::ids::{RouteName, RoutePartition, TopicPartition};
 use consistent::failover::{Connect, GroupUse, RollForward};
@@ -56,7 +55,7 @@ impl Execution<'_> {
             Ok(CompletedCut { point_ms, mut flaws, offsets }) => {
                 let Some(route) = handle.state().routes().get(name).cloned() else { return Ok(()) };
                 let commit = move |admin: &dyn ClusterAdmin| offsets.commit(admin, |group| use_of(&route, group));
-                match self.server.probes.send(view.target, TIMEOUT, commit).await {
+                match self.server.probes.send(view.target.clone(), TIMEOUT, commit).await {
                     Ok(more) => flaws.extend(more),
                     Err(error) if may_pass(&error) => return Err(self.wait_for_journal(&error)),
                     Err(error) => flaws.push(format!("the groups cannot get their offsets: {error}")),
@@ -67,7 +66,7 @@ impl Execution<'_> {
         };
         let verdict = match result {
             Ok(point_ms) => {
-                Condition::ok(Code::NotConsistent, format!("the target is consistent as of {}", utc(point_ms)))
+                Condition::ok(Code::NotConsistent, format!("the target is {}", view.consistent_as_of(point_ms)))
             }
             Err(why) => Condition::failed(Code::NotConsistent, format!("the target is not consistent: {why}"), ""),
         };
