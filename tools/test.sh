@@ -175,7 +175,7 @@ group_of() { # BINARY TEST
     echo documents
   elif [[ $module == broker_outages || $module == three_brokers ]]; then
     echo "$module"
-  elif [[ $module == consistent ]]; then
+  elif [[ $module == consistent || $module == drill ]]; then
     echo three_brokers
   else
     echo other

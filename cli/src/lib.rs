@@ -9,7 +9,8 @@
 //!       └─ demo/       the product in one minute, on embedded brokers
 //!
 //! below all of them:   input/ (values and files), output/ (tables, JSON, progress, failures),
-//!                      help/ (examples), explain/ (what each code means)
+//!                      help/ (examples), explain/ (what each code means),
+//!                      trial/ (the load and the verdict of the demo and the drill)
 //! ```
 //!
 //! This crate owns the flags, the configuration files, the messages and the exit codes. `controller` makes the
@@ -32,6 +33,7 @@ mod reference_test;
 #[cfg(test)]
 mod released_test;
 mod run;
+mod trial;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -85,6 +87,7 @@ enum Verb {
     Group(commands::group::GroupCommand),
     Offset(commands::offset::OffsetCommand),
     Verify(commands::verify::VerifyCommand),
+    Drill(commands::drill::DrillCommand),
     Assignment(commands::assignment::AssignmentCommand),
     Rebalance(commands::rebalance::RebalanceCommand),
     Worker(commands::worker::WorkerCommand),
@@ -140,6 +143,7 @@ fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Group(group) => group.run(),
         Verb::Offset(offset) => offset.run(),
         Verb::Verify(verify) => verify.run(),
+        Verb::Drill(drill) => drill.run(),
         Verb::Assignment(assignment) => assignment.run(),
         Verb::Rebalance(rebalance) => rebalance.run(),
         Verb::Worker(worker) => worker.run(),

@@ -168,6 +168,16 @@ pub const JOURNAL_PREFIX: &str = "__replisome-journal-";
 /// The name of a scratch topic ends with this, a hyphen and a ULID.
 pub const SCRATCH_TOPIC: &str = "replisome-check";
 
+/// The name of a drill is this and a ULID.
+pub const DRILL_PREFIX: &str = "replisome-drill-";
+
+/// The name of a drill in this text. Its routes, topics and groups all contain it.
+pub fn drill_in(text: &str) -> Option<&str> {
+    let start = text.find(DRILL_PREFIX)?;
+    let name = text.get(start..start + DRILL_PREFIX.len() + ulid::ULID_LEN)?;
+    ulid::Ulid::from_string(&name[DRILL_PREFIX.len()..]).is_ok().then_some(name)
+}
+
 impl TopicName {
     /// The journal of a route with `--consistent on`, at its target.
     pub fn journal(fleet: &FleetId, route: &RouteName) -> Self {
@@ -175,9 +185,13 @@ impl TopicName {
         Self::new(format!("{JOURNAL_PREFIX}{:.200}-{hash:x}", route.as_str())).expect("it is short enough")
     }
 
-    /// Whether this is one of Kafka's internal topics, a journal or a scratch topic, which are never copied.
+    /// Whether this is one of Kafka's internal topics, a journal, or a topic of a check or a drill. No pattern selects it.
     pub fn is_internal(&self) -> bool {
-        INTERNAL_TOPICS.contains(&self.as_str()) || self.as_str().starts_with(JOURNAL_PREFIX) || self.is_scratch()
+        let name = self.as_str();
+        INTERNAL_TOPICS.contains(&name)
+            || name.starts_with(JOURNAL_PREFIX)
+            || self.is_scratch()
+            || drill_in(name).is_some()
     }
 
     /// Whether it belongs to one run of `cluster check`.
@@ -391,6 +405,8 @@ mod tests {
         let is_internal = |name: &str| TopicName::new(name).expect("legal").is_internal();
         assert!(INTERNAL_TOPICS.iter().all(|name| is_internal(name)));
         assert!(!["__debezium-heartbeat.shop", "__consumer_offsets2", "_schemas"].iter().any(|name| is_internal(name)));
+        assert!(is_internal("replisome-drill-01JB0000000000000000000000.plain"));
+        assert!(!is_internal("replisome-drill-results-of-the-first-quarter"));
     }
 
     #[test]

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::ids::drill_in;
+
 /// The series with one name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Family {
@@ -67,11 +69,15 @@ impl Scrape {
         scrape
     }
 
-    /// Adds one series. An unknown value is NaN.
+    /// Adds one series. An unknown value is NaN. The routes of a drill get none, so that it raises no alert.
     pub fn add(&mut self, family: Family, labels: &[Label<'_>], value: impl Into<f64>) {
         debug_assert!(labels.iter().map(|(name, _)| name).eq(family.labels), "other labels than {family:?} declares");
-        write_series(self.0.entry(family).or_default(), family.name, labels, value.into())
-            .expect("a string takes any text");
+        let text = self.0.entry(family).or_default();
+        let start = text.len();
+        write_series(text, family.name, labels, value.into()).expect("a string takes any text");
+        if drill_in(&text[start..]).is_some() {
+            text.truncate(start);
+        }
     }
 }
 

@@ -20,6 +20,7 @@ pub mod compare;
 pub mod contents;
 pub mod distant_cluster;
 pub mod dns_name;
+pub mod drill;
 pub mod engine;
 pub mod fence;
 pub mod filters;

@@ -2,7 +2,7 @@
 
 use common::ids::RouteName;
 use common::plural::listed;
-use common::states::{ControllerRole, RouteState, TopicState};
+use common::states::{ControllerRole, TopicState};
 use proto::v1::{
     ChangeReply, Controller, GetStatusReply, GetStatusRequest, ListRoutesRequest, ListTopicsRequest, RequestContext,
     Route, Topic,
@@ -42,7 +42,7 @@ pub async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
 /// The routes that an operator has added or a switch has made, without those that are being removed.
 pub async fn lasting_routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
     let mut all = routes(fleet).await?;
-    all.retain(|route| RouteState::parse(&route.state) != Some(RouteState::Leaving) && route.recovers.is_empty());
+    all.retain(|route| !route.is_leaving() && !route.is_temporary());
     Ok(all)
 }
 

@@ -12,6 +12,7 @@ mod cluster_check;
 mod columns_test;
 pub mod console;
 pub mod controller;
+pub mod drill;
 pub mod event;
 pub mod explain;
 pub mod group;

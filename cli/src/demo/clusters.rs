@@ -5,10 +5,13 @@
 
 use std::time::Duration;
 
+use common::config::ClusterConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
-use kafka_net::librdkafka::mock::{EmbeddedCluster, PlainReader, PlainWriter};
+use kafka_net::librdkafka::ApplicationProducer;
+use kafka_net::librdkafka::mock::EmbeddedCluster;
 
 use crate::output::failure::Failure;
+use crate::trial::producer::{Pace, Producer};
 
 pub const SOURCE: &str = "west";
 pub const TARGET: &str = "east";
@@ -18,6 +21,12 @@ pub const ROUTE: &str = "west-east";
 pub const FILTERED: [(&str, u32); 3] = [("orders", 12), ("payments", 6), ("invoices", 6)];
 /// The topic that is added by name.
 pub const ADDED: (&str, u32) = ("clicks", 12);
+
+/// The pace of the script. An embedded broker stores 5 MiB per partition, which is enough for three minutes. It serves one
+/// batch per partition at a time, and scans all batches to find it.
+pub const BRISK: Pace = Pace { records_per_second: 200, interval: Duration::from_millis(100) };
+/// The pace of a fleet that is kept. A route can be paused for a quarter of an hour before the source drops its records.
+pub const GENTLE: Pace = Pace { records_per_second: 40, interval: Duration::from_millis(200) };
 
 /// Both clusters. They must stay on the thread that created them.
 pub struct Clusters {
@@ -41,17 +50,19 @@ impl Clusters {
         [(SOURCE, self.source.bootstrap_servers()), (TARGET, self.target.bootstrap_servers())]
     }
 
-    /// A producer for the source that collects batches for `linger`.
-    pub fn writer(&self, linger: Duration) -> Result<PlainWriter, Failure> {
-        Ok(self.source.writer(linger)?)
+    /// The source and the target, for the demo's own clients.
+    pub fn configs(&self) -> [ClusterConfig; 2] {
+        self.addresses().map(|(name, address)| {
+            // An embedded broker lets each Fetch request wait for its whole time.
+            let properties = [("bootstrap.servers", &*address), ("linger.ms", "20"), ("fetch.wait.max.ms", "10")];
+            ClusterConfig { name: name.parse().expect("a legal name"), properties: properties.into_iter().collect() }
+        })
     }
 
-    pub fn source_reader(&self) -> Result<PlainReader, Failure> {
-        Ok(self.source.reader(&partitions())?)
-    }
-
-    pub fn target_reader(&self) -> Result<PlainReader, Failure> {
-        Ok(self.target.reader(&partitions())?)
+    /// Starts to write to all partitions of the source.
+    pub fn producer(&self, pace: Pace) -> Result<Producer, Failure> {
+        let [source, _] = self.configs();
+        Ok(Producer::start(ApplicationProducer::new(&source)?, partitions(), pace, 0))
     }
 }
 
@@ -71,10 +82,4 @@ pub fn partitions_of(topic: &str, count: u32) -> impl Iterator<Item = TopicParti
 
 fn topic_name(topic: &str) -> TopicName {
     TopicName::new(topic).expect("the demo's topics have legal names")
-}
-
-impl From<kafka_core::error::Error> for Failure {
-    fn from(error: kafka_core::error::Error) -> Self {
-        Self::failed(error)
-    }
 }

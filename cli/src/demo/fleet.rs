@@ -10,8 +10,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::children::Children;
-use super::verdict::Owners;
 use crate::output::failure::Failure;
+use crate::trial::claims::{Owner, Owners};
 
 pub const CONTROLLERS: u64 = 3;
 pub const WORKERS: u64 = 3;
@@ -25,15 +25,6 @@ pub struct Fleet {
     pub children: Children,
     /// The addresses of the controllers, as `--controllers` takes them.
     pub addresses: String,
-}
-
-/// The owner of a partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Owner {
-    /// The worker id.
-    pub worker: String,
-    pub session: String,
-    pub epoch: u64,
 }
 
 /// A controller in the output of `controller list`.

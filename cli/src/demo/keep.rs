@@ -8,9 +8,8 @@ use common::shell::word;
 use common::states::ControllerRole;
 use tokio::time::sleep;
 
-use super::clusters::ROUTE;
+use super::clusters::{GENTLE, ROUTE};
 use super::fleet::{CONTROLLERS, WORKERS, worker_name};
-use super::producer::{GENTLE, Producer};
 use super::runner::Runner;
 use super::screen::{Style, StyledLine};
 use crate::output::failure::Failure;
@@ -21,8 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Starts the killed processes and the producer again.
 pub async fn prepare(runner: &Runner) -> Result<(), Failure> {
     // It would collect arrival times without end.
-    runner.arrivals.borrow_mut().stop()?;
-    runner.producer.replace(Producer::start(&runner.clusters, GENTLE)?);
+    runner.arrivals.thread.stop()?;
+    runner.producer.replace(runner.clusters.producer(GENTLE)?);
     runner.fleet.children.restart_killed()?;
     let is_whole = async || {
         let controllers = runner.fleet.controllers().await.ok()?;
@@ -63,7 +62,7 @@ pub fn hints(runner: &Runner, console: &str) -> Vec<StyledLine> {
 /// Reports each process that ends; the user may have killed it. Returns only if the producer fails.
 pub async fn watch(runner: &Runner) -> Result<Infallible, Failure> {
     loop {
-        runner.producer.borrow_mut().check()?;
+        runner.producer.borrow().thread.check()?;
         for process in runner.fleet.children.newly_ended() {
             let args: Vec<String> = process.args.iter().map(word).collect();
             runner.print(&StyledLine::new(Style::Bold, format!("{} has ended. To start it again:", process.name)))?;

@@ -8,19 +8,18 @@
 //! keep: with --keep, leaves the fleet to the user until Ctrl-C
 //! ```
 //!
+//! The producer, the arrivals and the audit are in `trial`.
+//!
 //! The demo runs the embedded clusters in this thread, and owns the processes and a directory of temporary files. All
 //! of them end with the demo, however it ends. It copies no records itself, and observes the fleet only through its
 //! command line and through Kafka.
 
-mod arrivals;
-mod audit;
 mod children;
 mod clusters;
 mod fleet;
 mod guard;
 mod keep;
 mod page;
-mod producer;
 mod rates;
 mod runner;
 mod screen;
@@ -36,10 +35,10 @@ use crate::daemon::signals::{Signals, unless_signal};
 use crate::output;
 use crate::output::failure::Failure;
 use crate::output::print::Format;
+use crate::trial::claims::Claim;
 use children::Process;
 use runner::Runner;
 use screen::{Screen, Style, StyledLine};
-use verdict::Claim;
 
 /// The flags of `replisome demo`.
 #[derive(clap::Args)]
@@ -109,7 +108,7 @@ async fn show(runner: &Runner, args: &DemoArgs) -> Result<Vec<Claim>, Failure> {
     let (measured, console) = outcome?;
     let (claims, blank) = (verdict::claims(&measured), || StyledLine::new(Style::Plain, ""));
     let table = [vec![blank()], verdict::table(&measured.audit), vec![blank()]].concat();
-    table.into_iter().chain(claims.iter().map(Claim::line)).try_for_each(|line| runner.print(&line))?;
+    table.into_iter().chain(claims.iter().map(verdict::line)).try_for_each(|line| runner.print(&line))?;
     if args.keep {
         keep::prepare(runner).await?;
         keep::hints(runner, &console).iter().try_for_each(|line| runner.print(line))?;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use common::ids::TopicPartition;
 use tokio::time::Instant;
 
-use super::arrivals::Log;
 use super::page::Copied;
+use crate::trial::arrivals::Log;
 
 const SAMPLES: usize = 6;
 
@@ -47,9 +47,9 @@ impl Rates {
 mod tests {
     use std::time::Duration;
 
-    use super::super::arrivals::Arrived;
     use super::super::clusters;
     use super::*;
+    use crate::trial::arrivals::Arrived;
 
     #[test]
     fn the_rate_covers_the_last_samples() {
@@ -57,7 +57,7 @@ mod tests {
         let mut rates = Rates::default();
         for step in 0..20 {
             let (mut arrived, now) = (Arrived::default(), start + Duration::from_millis(200 * step));
-            arrived.add((10 * step * step).checked_sub(1), now);
+            arrived.add((10 * step * step).checked_sub(1), 0, now);
             rates.take(&Log::from([(partition.clone(), arrived)]), now);
         }
         let second = 10 * (19 * 19 - 14 * 14);

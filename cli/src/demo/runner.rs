@@ -7,15 +7,16 @@ use std::time::Duration;
 use common::ids::TopicPartition;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::arrivals::Arrivals;
-use super::clusters::{self, Clusters};
+use super::clusters::{self, BRISK, Clusters};
 use super::fleet::{self, Controller, Fleet};
 use super::page::{ControllerRow, Copied, Page, ScriptStep, TopicRow, WorkerRow};
-use super::producer::{BRISK, Producer};
 use super::rates::Rates;
 use super::screen::{Screen, Style, StyledLine};
-use super::verdict::{Owners, Silences};
 use crate::output::failure::Failure;
+use crate::trial::arrivals::Arrivals;
+use crate::trial::claims::Owners;
+use crate::trial::producer::Producer;
+use crate::trial::reader::Reader;
 
 /// How often the fleet is queried.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,7 +35,7 @@ pub struct Runner {
     /// The producer for the source.
     pub producer: RefCell<Producer>,
     /// The consumer of the target.
-    pub arrivals: RefCell<Arrivals>,
+    pub arrivals: Arrivals,
     pub clusters: Clusters,
     started: Instant,
     seen: RefCell<LastState>,
@@ -60,10 +61,11 @@ impl Runner {
             owners: Owners::new(),
             rates: Rates::default(),
         };
+        let [_, target] = clusters.configs();
         Ok(Self {
             fleet: Fleet::start()?,
-            producer: RefCell::new(Producer::start(&clusters, BRISK)?),
-            arrivals: RefCell::new(Arrivals::watch(clusters.target_reader()?)),
+            producer: RefCell::new(clusters.producer(BRISK)?),
+            arrivals: Arrivals::watch(Reader::from_start(&target, &clusters::partitions())?),
             clusters,
             started: Instant::now(),
             seen: RefCell::new(seen),
@@ -131,20 +133,11 @@ impl Runner {
     /// of all of them have arrived.
     pub fn lag_max(&self, counts: impl Fn(&TopicPartition) -> bool) -> Option<u64> {
         let produced = self.producer.borrow().records();
-        let arrivals = self.arrivals.borrow();
-        let log = arrivals.log();
+        let log = self.arrivals.log();
         let counted = clusters::partitions().into_iter().filter(counts);
         let mut lags =
             counted.map(|partition| log.get(&partition).map(|arrived| produced.saturating_sub(arrived.next)));
         lags.try_fold(0, |max, lag| lag.map(|lag| max.max(lag)))
-    }
-
-    /// The longest pause of each partition since `from`.
-    pub fn silences(&self, from: Instant) -> Silences {
-        let now = Instant::now();
-        let arrivals = self.arrivals.borrow();
-        let log = arrivals.log();
-        log.iter().map(|(name, arrived)| (name.clone(), arrived.longest_silence(from, now))).collect()
     }
 
     /// The time since the start.
@@ -156,7 +149,7 @@ impl Runner {
     async fn check(&self) -> Failure {
         loop {
             let fleet = self.fleet.children.check();
-            let clients = || self.producer.borrow_mut().check().and_then(|()| self.arrivals.borrow_mut().check());
+            let clients = || self.producer.borrow().thread.check().and_then(|()| self.arrivals.thread.check());
             if let Err(failure) = fleet.and_then(|()| clients()) {
                 return failure;
             }
@@ -186,7 +179,7 @@ impl Runner {
     async fn draw(&self) -> Infallible {
         let mut next_summary = self.started + SUMMARY_INTERVAL;
         loop {
-            self.seen.borrow_mut().rates.take(&self.arrivals.borrow().log(), Instant::now());
+            self.seen.borrow_mut().rates.take(&self.arrivals.log(), Instant::now());
             if self.seen.borrow().screen.is_live() {
                 let lines = self.page().lines();
                 self.seen.borrow_mut().screen.show(&lines);

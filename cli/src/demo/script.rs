@@ -6,15 +6,16 @@ use common::ids::TopicPartition;
 use common::states::ControllerRole;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::audit::{Audit, audit};
-use super::clusters::{self, ADDED, FILTERED, ROUTE, SOURCE, TARGET};
+use super::clusters::{self, ADDED, BRISK, FILTERED, ROUTE, SOURCE, TARGET};
 use super::fleet::{CONTROLLERS, WORKERS, controller_name, worker_name};
-use super::producer::BRISK;
 use super::runner::Runner;
 use super::screen::{Style, StyledLine};
-use super::verdict::{LeaderKilled, Measurements, Owners, Silences, WorkerKilled};
+use super::verdict::{LeaderKilled, Measurements, WorkerKilled};
 use crate::output::failure::Failure;
 use crate::output::grouped;
+use crate::trial::arrivals::Silences;
+use crate::trial::audit::{self, Audit, Compared};
+use crate::trial::claims::Owners;
 
 /// How long the fleet runs undisturbed, as a baseline for pauses.
 const CALM: Duration = Duration::from_secs(5);
@@ -36,8 +37,8 @@ pub async fn run(runner: &Runner) -> Result<(Measurements, String), Failure> {
     let calm = be_calm(runner).await?;
     let worker = kill_worker(runner).await?;
     let leader = kill_leader(runner).await?;
-    let (audit, produced) = drain(runner).await?;
-    Ok((Measurements { engine, audit, produced, calm, worker, leader }, console))
+    let audit = drain(runner).await?;
+    Ok((Measurements { engine, audit, calm, worker, leader }, console))
 }
 
 async fn begin_fleet(runner: &Runner) -> Result<(), Failure> {
@@ -92,7 +93,7 @@ async fn be_calm(runner: &Runner) -> Result<Silences, Failure> {
     runner.begin(format!("{} seconds without any event", CALM.as_secs()));
     let from = Instant::now();
     sleep(CALM).await;
-    let silences = runner.silences(from);
+    let silences = runner.arrivals.silences(from);
     let longest = seconds(silences.values().copied().max().unwrap_or_default());
     runner.done(format!("{} seconds without any event: no partition paused for more than {longest}", CALM.as_secs()));
     Ok(silences)
@@ -112,7 +113,7 @@ async fn kill_worker(runner: &Runner) -> Result<WorkerKilled, Failure> {
     let after = seconds(runner.until("moving the killed worker's partitions", taken_over).await?);
     copied(runner, "copying the killed worker's partitions", |_| true).await?;
     sleep_until(killed + WATCHED).await;
-    let silences = runner.silences(killed);
+    let silences = runner.arrivals.silences(killed);
     runner.done(format!("kill -9 of worker {id}: its {had} partitions moved after {after}"));
     Ok(WorkerKilled { id, before, after: runner.fleet.owners().await?, silences })
 }
@@ -129,20 +130,26 @@ async fn kill_leader(runner: &Runner) -> Result<LeaderKilled, Failure> {
     runner.until("the new leader's first response", answering).await?;
     sleep_until(killed + WATCHED).await;
     copied(runner, "copying under the new leader", |_| true).await?;
-    let silences = runner.silences(killed);
+    let silences = runner.arrivals.silences(killed);
     runner.done(format!("kill -9 of controller {old}, the leader: {new} leads after {}", seconds(after)));
     Ok(LeaderKilled { old, new, before, after: runner.fleet.owners().await?, silences })
 }
 
-async fn drain(runner: &Runner) -> Result<(Audit, u64), Failure> {
+async fn drain(runner: &Runner) -> Result<Audit, Failure> {
     runner.begin("stopping the producer, copying the rest, comparing both clusters");
-    runner.producer.borrow_mut().stop()?;
+    runner.producer.borrow().thread.stop()?;
     runner.until("copying the rest", async || (runner.lag_max(|_| true)? == 0).then_some(())).await?;
-    let (source, target) = (runner.clusters.source_reader()?, runner.clusters.target_reader()?);
-    let compared =
-        tokio::task::spawn_blocking(move || audit(&source, &target)).await.expect("auditing does not panic")?;
+    let configs = runner.clusters.configs();
+    let read = move || configs.map(|cluster| audit::read(&cluster, &clusters::partitions()));
+    let [source, target] = tokio::task::spawn_blocking(read).await.expect("reading does not panic");
+    let target = target?;
+    let written = runner.producer.borrow().records();
+    let compared = source?.into_iter().map(|(partition, records)| {
+        let compared = Compared::of(written, &records, &target[&partition], &[]);
+        (partition, compared)
+    });
     runner.done("stopped the producer, copied the rest, compared both clusters");
-    Ok((compared, runner.producer.borrow().records()))
+    Ok(compared.collect())
 }
 
 /// Waits until these partitions have owners and are copied as fast as they are written.

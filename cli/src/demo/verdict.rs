@@ -1,30 +1,19 @@
 //! Checks the claims of the demo. Pure: turns measurements into claims with their values.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::ids::TopicPartition;
-use common::plural::counted;
-use serde::Serialize;
 
-use super::audit::{Audit, Compared, Contents};
 use super::clusters::{self, SOURCE, TARGET};
-use super::fleet::Owner;
 use super::screen::{Style, StyledLine};
 use crate::output::grouped;
+use crate::trial::arrivals::Silences;
+use crate::trial::audit::{Audit, Compared, Contents};
+use crate::trial::claims::{Claim, Owners, PAUSE, every_record_arrived, moved, names, no_record_repeats};
 
 /// How long the partitions of a killed worker may pause, in addition to twice the baseline of this machine. The leader
 /// waits one second for the worker to reconnect, then the new owners claim the partitions and fetch records.
 const MOVED_SILENCE_MAX: Duration = Duration::from_secs(3);
-
-/// A shorter interval does not count as a pause, in addition to twice the baseline of this machine.
-const PAUSE: Duration = Duration::from_secs(1);
-
-/// The owner of each partition.
-pub type Owners = BTreeMap<TopicPartition, Owner>;
-
-/// The longest pause of each partition.
-pub type Silences = BTreeMap<TopicPartition, Duration>;
 
 /// The measurements of the demo.
 pub struct Measurements {
@@ -32,8 +21,6 @@ pub struct Measurements {
     pub engine: String,
     /// The comparison of both clusters after all records were copied.
     pub audit: Audit,
-    /// The number of records written to each partition of the source.
-    pub produced: u64,
     /// The pauses before anything was killed.
     pub calm: Silences,
     pub worker: WorkerKilled,
@@ -65,19 +52,8 @@ pub struct LeaderKilled {
     pub silences: Silences,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Claim {
-    /// Whether the claim is true.
-    pub holds: bool,
-    /// The claim with its measured values.
-    pub text: String,
-}
-
-impl Claim {
-    pub fn line(&self) -> StyledLine {
-        let (word, style) = if self.holds { ("true", Style::Plain) } else { ("UNTRUE", Style::Alarm) };
-        StyledLine::new(style, format!("{word:<6} {}", self.text))
-    }
+pub fn line(claim: &Claim) -> StyledLine {
+    StyledLine::new(if claim.holds { Style::Plain } else { Style::Alarm }, claim.line())
 }
 
 /// A table with record counts and checksums of both clusters by topic.
@@ -108,8 +84,8 @@ pub fn claims(measured: &Measurements) -> Vec<Claim> {
     let lost = |partition: &TopicPartition| measured.worker.had(partition);
     let calm = longest(&measured.calm, |_| true);
     vec![
-        every_record_arrived(measured),
-        no_record_repeats(measured),
+        every_record_arrived(&measured.audit),
+        no_record_repeats(&measured.audit, &measured.engine),
         only_its_partitions_move(&measured.worker),
         silence(longest(&measured.worker.silences, lost), MOVED_SILENCE_MAX, "its partitions paused for", calm),
         silence(longest(&measured.worker.silences, |p| !lost(p)), PAUSE, "the others never paused:", calm),
@@ -124,43 +100,16 @@ impl WorkerKilled {
     }
 }
 
-fn every_record_arrived(measured: &Measurements) -> Claim {
-    let unequal: Vec<_> = measured.audit.iter().filter(|(_, sides)| !sides.is_equal()).map(|(name, _)| name).collect();
-    let short = measured.audit.values().filter(|sides| sides.source.records != measured.produced).count();
-    let source = Contents::sum(measured.audit.values().map(|sides| sides.source));
-    let target = Contents::sum(measured.audit.values().map(|sides| sides.target));
-    let all = grouped(source.records);
-    let mut text = format!("all {all} records arrived unchanged and in order: checksums are equal");
-    if !unequal.is_empty() {
-        text += &format!("; no: {} differ, {} records arrived", names(&unequal), grouped(target.records));
-    }
-    if short > 0 {
-        text += &format!("; no: {short} partitions of the source lack records of the producer");
-    }
-    Claim { holds: unequal.is_empty() && short == 0 && source.records > 0, text }
-}
-
-fn no_record_repeats(measured: &Measurements) -> Claim {
-    let repeating: Vec<_> =
-        measured.audit.iter().filter(|(_, sides)| sides.target.repeated > 0).map(|(name, _)| name).collect();
-    let repeated = Contents::sum(measured.audit.values().map(|sides| sides.target)).repeated;
-    let mut text =
-        format!("{} arrived twice, with the engine {}", counted(grouped(repeated), "record"), measured.engine);
-    if repeated > 0 {
-        text += &format!(": {}", names(&repeating));
-    }
-    Claim { holds: repeated == 0, text }
-}
-
 fn only_its_partitions_move(killed: &WorkerKilled) -> Claim {
     let (lost, kept): (Vec<_>, Vec<_>) = killed.before.iter().partition(|(partition, _)| killed.had(partition));
-    let moved = lost.iter().filter(|(partition, old)| {
+    let taken_over = lost.iter().filter(|(partition, old)| {
         let new = killed.after.get(*partition);
         new.is_some_and(|new| new.worker != killed.id && new.epoch == old.epoch + 1)
     });
-    let (moved, disturbed) = (moved.count(), different(kept, &killed.after));
+    let taken_over = taken_over.count();
+    let disturbed = moved(kept, &killed.after);
     let mut text = format!(
-        "kill -9 of {}: {moved} of its {} partitions moved (epoch+1), {} of the other {}",
+        "kill -9 of {}: {taken_over} of its {} partitions moved (epoch+1), {} of the other {}",
         killed.id,
         lost.len(),
         disturbed.len(),
@@ -169,11 +118,11 @@ fn only_its_partitions_move(killed: &WorkerKilled) -> Claim {
     if !disturbed.is_empty() {
         text += &format!(": {}", names(&disturbed));
     }
-    Claim { holds: !lost.is_empty() && moved == lost.len() && disturbed.is_empty(), text }
+    Claim { holds: !lost.is_empty() && taken_over == lost.len() && disturbed.is_empty(), text }
 }
 
 fn an_election_moves_nothing(killed: &LeaderKilled) -> Claim {
-    let disturbed = different(&killed.before, &killed.after);
+    let disturbed = moved(&killed.before, &killed.after);
     let mut text = format!(
         "kill -9 of controller {}, the leader: {} leads, {} of {} partitions moved",
         killed.old,
@@ -196,27 +145,8 @@ fn silence(longest: Option<Duration>, max: Duration, what: &str, calm: Option<Du
     Claim { holds: longest.is_some_and(|longest| longest <= limit), text }
 }
 
-/// The partitions whose session or epoch has changed.
-fn different<'a>(
-    before: impl IntoIterator<Item = (&'a TopicPartition, &'a Owner)>,
-    after: &Owners,
-) -> Vec<&'a TopicPartition> {
-    let changed = before.into_iter().filter(|(partition, owner)| after.get(*partition) != Some(*owner));
-    changed.map(|(partition, _)| partition).collect()
-}
-
 fn longest(silences: &Silences, counts: impl Fn(&TopicPartition) -> bool) -> Option<Duration> {
     silences.iter().filter(|(partition, _)| counts(partition)).map(|(_, silence)| *silence).max()
-}
-
-/// The first few names.
-fn names(partitions: &[&TopicPartition]) -> String {
-    const SHOWN: usize = 4;
-    let mut text: Vec<_> = partitions.iter().take(SHOWN).map(|partition| partition.to_string()).collect();
-    if partitions.len() > SHOWN {
-        text.push("…".to_owned());
-    }
-    text.join(" ")
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
-use super::super::audit::Compared;
 use super::super::clusters;
 use super::*;
+use crate::trial::claims::Owner;
 
 const OTHER: &str = "w1";
 const KILLED: &str = "w2";
@@ -23,12 +23,11 @@ fn silences(first_ms: u64, last_ms: u64) -> Silences {
 /// Measurements for which all claims are true.
 fn measured() -> Measurements {
     let contents = Contents { records: 10, repeated: 0, checksum: 7 };
-    let compared = Compared { source: contents, target: contents };
+    let compared = Compared { written: 10, source: contents, target: contents, ..Compared::default() };
     let (before, after) = (owners((OTHER, 1), (KILLED, 1)), owners((OTHER, 1), (OTHER, 2)));
     Measurements {
         engine: "batches".into(),
         audit: partitions().into_iter().map(|partition| (partition, compared)).collect(),
-        produced: 10,
         calm: silences(20, 20),
         worker: WorkerKilled { id: KILLED.into(), before, after: after.clone(), silences: silences(30, 1_500) },
         leader: LeaderKilled { old: 1, new: 2, before: after.clone(), after, silences: silences(30, 40) },
@@ -59,7 +58,8 @@ fn a_different_record_is_reported_with_its_partition() {
 
 #[test]
 fn a_record_missing_at_the_source_fails_a_claim() {
-    let measured = Measurements { produced: 11, ..measured() };
+    let mut measured = measured();
+    measured.audit.values_mut().for_each(|sides| sides.written = 11);
     assert!(untrue(&measured).contains("4 partitions of the source lack records"));
 }
 
@@ -117,14 +117,19 @@ fn the_baseline_of_a_busy_machine_raises_the_limit() {
 #[test]
 fn a_true_claim_fits_on_one_line() {
     let source = Contents { records: 99_999, repeated: 0, checksum: u64::MAX };
-    let compared = Compared { source, target: Contents { repeated: 9_999, ..source } };
-    let mut measured = Measurements { produced: source.records, ..measured() };
+    let compared = Compared {
+        written: source.records,
+        source,
+        target: Contents { repeated: 9_999, ..source },
+        ..Compared::default()
+    };
+    let mut measured = measured();
     measured.audit = clusters::partitions_of("orders", 4)
         .map(|partition| (partition, Compared { target: source, ..compared }))
         .collect();
     measured.audit.insert(partitions()[3].clone(), compared);
     for claim in claims(&measured) {
-        assert!(claim.line().text.chars().count() <= 80, "{}", claim.text);
+        assert!(claim.line().chars().count() <= 80, "{}", claim.text);
     }
     for line in table(&measured.audit) {
         assert!(line.text.chars().count() <= 80, "{}", line.text);

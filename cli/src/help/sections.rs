@@ -15,7 +15,7 @@ const SECTIONS: &[Section] = &[
     Section { heading: "Set up replication", commands: &["cluster", "route", "topic", "apply", "import"] },
     Section {
         heading: "Monitor and check",
-        commands: &["status", "explain", "console", "group", "offset", "verify", "event"],
+        commands: &["status", "explain", "console", "group", "offset", "verify", "drill", "event"],
     },
     Section { heading: "Run a fleet", commands: &["controller", "worker", "assignment", "rebalance", "tls", "token"] },
     Section { heading: "Shell and help", commands: &["completions", "man-pages", "help"] },

@@ -1,6 +1,7 @@
 //! Reads from the row of a route what its failover would lose.
 
 use common::failover::{FailoverLoss, GroupLoss};
+use common::ids::drill_in;
 use common::lag::Lag;
 use common::states::{ReadinessState, RouteState};
 
@@ -40,6 +41,16 @@ impl v1::Route {
     /// Whether its source is inspected, and has no topic for it.
     pub fn copies_nothing(&self) -> bool {
         self.topics == 0 && self.failover_loss().is_some_and(|loss| loss.records() == Some(0))
+    }
+
+    /// The name of the drill that has added it.
+    pub fn drill(&self) -> Option<&str> {
+        drill_in(&self.name).or_else(|| drill_in(&self.recovers))
+    }
+
+    /// Whether it serves no application: it recovers stranded records, or belongs to a drill.
+    pub fn is_temporary(&self) -> bool {
+        !self.recovers.is_empty() || self.drill().is_some()
     }
 
     pub fn is_leaving(&self) -> bool {

@@ -18,6 +18,7 @@ mod deleted_data;
 mod disaster_manual;
 mod distant_clusters;
 mod distant_controllers;
+mod drill;
 mod engine_change;
 mod existing_copies;
 mod failover_outlook;

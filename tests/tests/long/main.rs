@@ -6,6 +6,7 @@ mod compacted_transactions;
 mod company;
 mod consistent;
 mod disaster_manual;
+mod drill;
 mod durable_topics;
 mod fence;
 mod fillers;

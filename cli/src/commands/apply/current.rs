@@ -26,9 +26,7 @@ pub struct ListedRoute {
 impl Current {
     pub fn new(clusters: Vec<Cluster>, routes: Vec<Route>, topics: Vec<Topic>) -> Self {
         let mut listed = BTreeMap::new();
-        for route in
-            routes.into_iter().filter(|route| route.recovers.is_empty() && route.state != RouteState::Leaving.name())
-        {
+        for route in routes.into_iter().filter(|route| !route.is_temporary() && !route.is_leaving()) {
             listed.insert(route.name.clone(), ListedRoute { route, topics: BTreeMap::new() });
         }
         for topic in topics.into_iter().filter(|topic| topic.state != TopicState::Leaving.name()) {

@@ -37,6 +37,7 @@ use describe::{DescribeArgs, describe};
 use flags::{AddFlags, UpdateFlags};
 use plan::plan;
 use recover::RecoverArgs;
+pub use recover::recover_quietly;
 use wait::WaitArgs;
 
 /// Manage routes, which copy topics from one cluster to another; switch or fail over

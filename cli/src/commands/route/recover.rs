@@ -62,20 +62,26 @@ pub fn run(fleet: FleetArgs, args: &RecoverArgs) -> Result<(), Failure> {
     }
     fleet.without_timeout().run(async |fleet| {
         let name = given_or_only_route(&fleet, args.name.clone()).await?;
-        let stranded = Stranded { fleet, route: name.to_string(), started: Instant::now() };
+        let stranded = Stranded { fleet: &fleet, route: name.to_string(), started: Instant::now() };
         let Some(template) = &args.to else {
             let account = stranded.count(COUNT_TIMEOUT.min(args.timeout)).await?;
             return if args.dismiss { stranded.dismiss().await } else { stranded.print(&account) };
         };
-        timeout(args.timeout, stranded.recover(template)).await.unwrap_or_else(|_| {
+        let recovered = timeout(args.timeout, stranded.recover(template)).await.unwrap_or_else(|_| {
             let text = format!(
                 "the stranded records of route {} are not recovered after {:?}; a recovery that has started continues: \
                  repeat the command to wait for it, or see `replisome status`",
                 name, args.timeout
             );
             Err(Failure::new(Exit::TimedOut, text))
-        })
+        });
+        stranded.print_recovered(&recovered?, template)
     })
+}
+
+/// Recovers the stranded records of a route without a time limit, and prints no result.
+pub async fn recover_quietly(fleet: &Fleet, route: &str, template: &str) -> Result<(), Failure> {
+    Stranded { fleet, route: route.to_owned(), started: Instant::now() }.recover(template).await.map(drop)
 }
 
 async fn dismiss_schema_ids(fleet: &Fleet, route: &RouteName) -> Result<(), Failure> {
@@ -86,14 +92,21 @@ async fn dismiss_schema_ids(fleet: &Fleet, route: &RouteName) -> Result<(), Fail
     fleet.change("replisome event list", &done, &format!("route {route} has nothing to dismiss"), call).await
 }
 
-struct Stranded {
-    fleet: Fleet,
+struct Recovered {
+    /// The count whose records were copied.
+    goal: ListStrandedReply,
+    left: ListStrandedReply,
+    records: u64,
+}
+
+struct Stranded<'a> {
+    fleet: &'a Fleet,
     route: String,
     /// Counts include all records from before this time.
     started: Instant,
 }
 
-impl Stranded {
+impl Stranded<'_> {
     async fn list(&self) -> Result<ListStrandedReply, Failure> {
         let call = async |mut admin: Admin| {
             let age_max_ms = self.started.elapsed().as_millis() as u64;
@@ -129,7 +142,7 @@ impl Stranded {
 
     /// Recovers the records of the first count that reaches the last stable offsets. A producer that goes on writing
     /// cannot prolong that.
-    async fn recover(&self, template: &str) -> Result<(), Failure> {
+    async fn recover(&self, template: &str) -> Result<Recovered, Failure> {
         let first = self.list().await?;
         if !first.unknown.is_empty() && first.open_transactions == 0 {
             output::note(format!("waiting for the count: {}", first.unknown));
@@ -159,7 +172,7 @@ impl Stranded {
             }
             recovered += topic.records;
         }
-        self.print_recovered(&goal, &left, recovered, template)
+        Ok(Recovered { goal, left, records: recovered })
     }
 
     /// Recovers a topic together with the others of its switch. Returns what is left.
@@ -266,13 +279,8 @@ impl Stranded {
         Ok(())
     }
 
-    fn print_recovered(
-        &self,
-        goal: &ListStrandedReply,
-        left: &ListStrandedReply,
-        records: u64,
-        template: &str,
-    ) -> Result<(), Failure> {
+    fn print_recovered(&self, recovered: &Recovered, template: &str) -> Result<(), Failure> {
+        let &Recovered { ref goal, ref left, records } = recovered;
         let route = &self.route;
         let done =
             format!("{} of route {route} recovered into {template}", counted(grouped(records), "stranded record"));

@@ -50,7 +50,7 @@ fn warn(selected: &mut Selected) {
     output::note(format!(
         "warning: cluster {source} responds, but a failover treats it as lost: route {} stops at once, so further records at \
          {source} are stranded, and route {} copies what is written at {} to the consumers at {source}; only another \
-         switch takes that back, so for a drill see docs/disaster-recovery.md",
+         switch takes that back, so rehearse with `replisome drill`",
         route.name,
         plan.reverse_route,
         route.target,

@@ -15,6 +15,7 @@ mod args;
 mod cancel;
 pub mod checks;
 mod confirm;
+mod drill;
 mod drive;
 pub mod dry_run;
 mod report;
@@ -32,6 +33,7 @@ use crate::daemon::signals::Signals;
 use crate::output::failure::Failure;
 
 pub use args::{FailoverArgs, SwitchArgs};
+pub use drill::switch_drill;
 pub use topics::switch_topics;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -179,6 +179,14 @@ impl Condition {
 }
 
 impl Scope {
+    /// Returns false if it was only about such routes.
+    pub fn remove_routes(&mut self, is_removed: impl Fn(&str) -> bool) -> bool {
+        let had_routes = self.routes().next().is_some();
+        self.route.take_if(|route| is_removed(route));
+        self.affected_routes.retain(|route| !is_removed(route));
+        !had_routes || self.routes().next().is_some()
+    }
+
     pub fn routes(&self) -> impl Iterator<Item = &String> {
         self.route.iter().chain(&self.affected_routes)
     }

@@ -63,7 +63,9 @@ pub fn why_no_standby(route: &Route, target: TargetUse) -> Option<&'static str> 
     let options = route.spec().options;
     let keeps_groups = !route.groups.is_empty();
     let names_groups = keeps_groups && !route.chosen.iter().any(|name| name == Protection::Groups.name());
-    if options.fence {
+    if route.drill().is_some() {
+        Some("it belongs to a drill")
+    } else if options.fence {
         None
     } else if !route.rename.is_empty() {
         Some("it renames topics")

@@ -1,6 +1,6 @@
 //! Adds, removes and pauses topics.
 
-use common::ids::{Partition, RouteName, TopicName};
+use common::ids::{Partition, RouteName, TopicName, drill_in};
 use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin};
 use kafka_core::error::ErrorKind;
 use leader::base::errors::RequestError;
@@ -20,14 +20,14 @@ pub async fn add(server: &Server, request: v1::AddTopicRequest) -> Result<v1::Ch
     let context = parse::context(request.context.clone())?;
     let route: RouteName = parse::name(&request.route)?;
     super::routes::recover::check_not_recovery(&server.leading().await?.handle.state(), &route)?;
-    let topic = copyable(&request.topic)?;
+    let topic = copyable(&route, &request.topic)?;
     if let Some(command) = super::switch::join::command(server, &route, &topic, &request).await? {
         return server.change(context, command, Vec::new()).await;
     }
     rolling_limits::check_added_topic(&server.leading().await?.handle.state(), &route, &topic)?;
     let target = match request.target.as_str() {
         "" => default_target(server, &route, &topic).await?,
-        target => copyable(target)?,
+        target => copyable(&route, target)?,
     };
     let start = settings::start(request.start)?;
     let notes = conflicts::check_topic(server, &route, &topic, &target).await?;
@@ -51,10 +51,16 @@ async fn default_target(server: &Server, route: &RouteName, topic: &TopicName) -
     parse::matcher(&route.settings.filter)?.renamed(route.settings.rename.as_deref(), topic).ok_or_else(invalid)
 }
 
-/// Parses a topic name, and rejects Kafka's internal topics.
-fn copyable(name: &str) -> Result<TopicName, RequestError> {
+/// Parses a topic name, and rejects Kafka's internal topics and those of other drills.
+fn copyable(route: &RouteName, name: &str) -> Result<TopicName, RequestError> {
     let topic: TopicName = parse::name(name)?;
-    if topic.is_internal() {
+    if let Some(drill) = drill_in(name) {
+        if drill_in(route.as_str()) != Some(drill) {
+            return Err(RequestError::Invalid(format!(
+                "topic {topic} belongs to a drill, and no other route copies it"
+            )));
+        }
+    } else if topic.is_internal() {
         return Err(RequestError::Invalid(format!(
             "Kafka keeps its own state in topic {topic}, which is never copied"
         )));

@@ -115,6 +115,10 @@ pub fn overview(leading: &Leadership) -> Overview {
     current.of_targets.extend(offsets.conditions());
     let mut routes = routes::all(&state, &observed, &sums, &errors);
     standby::add_to(&mut routes, leading, &state, &current, &[]);
+    // A drill strands records on purpose, and reports its own trouble.
+    let drills = Vec::from_iter(routes.extract_if(.., |route| route.drill().is_some()));
+    let is_drill = |name: &str| drills.iter().any(|route| route.name == name);
+    stalls.retain(|stall| !is_drill(stall.route.as_str()));
     let CurrentConditions { mut of_targets, mut of_requests } = current;
     let is_there = |session| observed.liveness.get(&session).is_some_and(|liveness| liveness.connected);
     let throttled = quotas.clusters(&state);
@@ -146,6 +150,8 @@ pub fn overview(leading: &Leadership) -> Overview {
     conditions.extend(members::balance_condition(state.balance()));
     conditions.extend(rolling::lost_topics(&state));
     rolling::add_lags(&state, &slow, &mut conditions);
+    conditions.retain_mut(|condition| condition.scope.remove_routes(is_drill));
+    routes.extend(drills);
     let count =
         |condition: PartitionState| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
     let coded_notes = condition::notes(&conditions);

@@ -67,7 +67,7 @@ pub fn is_selected(route: &Route, only: Option<&RouteName>, routes: &[Route]) ->
     let is_named = |only: &RouteName| {
         route.name == only.as_str() || routes.iter().any(|named| named.name == only.as_str() && is_pair(named, route))
     };
-    route.recovers.is_empty() && !route.is_leaving() && only.is_none_or(is_named)
+    !route.is_temporary() && !route.is_leaving() && only.is_none_or(is_named)
 }
 
 #[derive(Default)]

@@ -9,7 +9,7 @@ pub const WILDCARD: &str = "*";
 pub const WILDCARD_PRINCIPAL: &str = "User:*";
 
 /// The names of Kafka's `AclOperation`, indexed by their code.
-const OPERATIONS: [&str; 16] = [
+pub const OPERATIONS: [&str; 16] = [
     "Unknown",
     "Any",
     "All",

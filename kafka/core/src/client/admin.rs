@@ -93,6 +93,12 @@ pub trait ClusterAdmin: Send + Sync {
         operations: AuthorizedOperations,
     ) -> Result<Vec<Result<TopicDescription, Error>>, Error>;
 
+    /// Returns what the client may do with a topic, which need not exist, in the words of `kafka-acls` (KIP-430). `None`
+    /// if the cluster does not tell.
+    fn topic_operations(&self, _topic: &TopicName) -> Result<Option<Vec<&'static str>>, Error> {
+        Ok(None)
+    }
+
     /// Returns the replicas of each partition of these topics, in the order of the partitions. Empty if they are unknown.
     fn replicas(&self, topics: &[TopicName]) -> Result<Vec<Result<Vec<ReplicaCounts>, Error>>, Error> {
         Ok(vec![Ok(Vec::new()); topics.len()])

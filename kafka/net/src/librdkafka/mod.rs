@@ -8,12 +8,14 @@
 //!   errors, outage   their error texts and log lines
 //!   ffi/             the calls that the safe API of `rdkafka` lacks
 //!   context/         what the callbacks do: sockets, certificates, tokens
+//!   application      the producer of the demo and the drill
 //!   mock             embedded brokers for the demo
 //! ```
 //!
 //! Each file states the behaviour of the C library that it relies on. Read those comments before an upgrade.
 //! `tests/tests/faults/kafka_clients` and `kafka/net/tests/librdkafka.rs` test that behaviour.
 
+mod application;
 mod clients;
 mod context;
 mod errors;
@@ -26,6 +28,7 @@ mod sink;
 mod source;
 mod topics;
 
+pub use application::ApplicationProducer;
 pub use ffi::start_openssl;
 pub use sink::LibrdkafkaSink;
 pub use source::LibrdkafkaSource;

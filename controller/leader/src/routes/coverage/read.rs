@@ -99,6 +99,7 @@ pub fn denied_groups(admin: &dyn ClusterAdmin, groups: &[String]) -> Result<BTre
 fn read_groups(admin: &dyn ClusterAdmin, import_prefix: &str, depth: Groups) -> Result<SourceGroups, Error> {
     let mut listed = admin.list_groups()?;
     listed.retain(|group| !group.name.starts_with(ROUTE_GROUP_PREFIX) && !group.name.starts_with(import_prefix));
+    listed.retain(|group| common::ids::drill_in(&group.name).is_none());
     let mut groups = SourceGroups::from_iter(listed.iter().map(|group| (group.name.clone(), BTreeSet::new())));
     if depth == Groups::Names {
         return Ok(groups);

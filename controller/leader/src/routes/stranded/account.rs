@@ -293,7 +293,7 @@ pub async fn check_removal(checker: &Checker, name: &RouteName) -> Result<Vec<St
         if route.is_recovery() {
             return Ok(vec!["all its records remain stranded, and the next recovery copies them again".to_owned()]);
         }
-        if route.handovers_changed().is_none() {
+        if route.handovers_changed().is_none() || common::ids::drill_in(name.as_str()).is_some() {
             return Ok(Vec::new());
         }
     }

@@ -10,9 +10,10 @@ use crate::table::rows::{Route, State};
 use crate::table::types::feature::Feature;
 
 impl State {
-    /// Excludes a source topic, unless the route copies it already.
+    /// Excludes a source topic, unless the route copies it already, or no pattern would select it.
     pub(super) fn leave_out(&mut self, route: &RouteName, topic: &TopicName) {
-        if !self.topics.contains_key(&(route.clone(), topic.clone())) {
+        if !self.topics.contains_key(&(route.clone(), topic.clone())) && common::ids::drill_in(topic.as_str()).is_none()
+        {
             self.routes.exclude(route, topic);
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::ids::{ClusterName, RouteName};
+use common::ids::{ClusterName, RouteName, drill_in};
 use common::plural::listed;
 use leader::base::errors::RequestError;
 use leader::routes::groups::homes::{Syncs, home_of, selects};
@@ -15,7 +15,8 @@ pub(super) fn find_route(
     groups: &BTreeSet<String>,
     to: &ClusterName,
 ) -> Result<RouteName, RequestError> {
-    let active = state.routes().iter().filter(|(_, route)| route.is_in_service());
+    let active =
+        state.routes().iter().filter(|(name, route)| route.is_in_service() && drill_in(name.as_str()).is_none());
     let mut routes = Vec::from_iter(active.filter(|(_, route)| route.uses(to)));
     narrow(&mut routes, |_, route| groups.iter().any(|group| selects(route, group)));
     narrow(&mut routes, |name, _| {

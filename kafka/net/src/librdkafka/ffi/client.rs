@@ -44,6 +44,16 @@ pub enum Operation {
     Resume,
 }
 
+/// The steps of a transactional producer.
+#[derive(Clone, Copy, Debug)]
+pub enum TransactionCall {
+    Init,
+    Begin,
+    /// This and `Abort` wait until `Client::poll` has returned all delivery reports.
+    Commit,
+    Abort,
+}
+
 impl Client {
     /// Starts the client's threads. They connect in the background.
     pub fn new(config: &ClientConfig, kind: RDKafkaType, context: Context) -> KafkaResult<Self> {
@@ -169,6 +179,20 @@ impl Client {
                 sys::rd_kafka_headers_destroy(headers);
             }
             Failure::take(error)
+        }
+    }
+
+    /// Blocks for up to `timeout`, during which the client retries.
+    pub fn transaction(&self, call: TransactionCall, timeout: Duration) -> Result<(), Failure> {
+        let client = self.inner.native_ptr();
+        // SAFETY: the client is alive, and we own the error.
+        unsafe {
+            Failure::take(match call {
+                TransactionCall::Init => sys::rd_kafka_init_transactions(client, millis(timeout)),
+                TransactionCall::Begin => sys::rd_kafka_begin_transaction(client),
+                TransactionCall::Commit => sys::rd_kafka_commit_transaction(client, millis(timeout)),
+                TransactionCall::Abort => sys::rd_kafka_abort_transaction(client, millis(timeout)),
+            })
         }
     }
 

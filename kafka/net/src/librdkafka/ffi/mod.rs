@@ -36,7 +36,7 @@ mod tcp;
 mod timestamp;
 mod tls;
 
-pub use client::{Client, Operation, Topic, add_position};
+pub use client::{Client, Operation, Topic, TransactionCall, add_position};
 pub use event::{ErrorEvent, ErrorLocation, Event, Message, Report};
 pub use failure::Failure;
 pub use tls::start_openssl;

@@ -122,6 +122,10 @@ impl ClusterAdmin for WireAdmin {
         })
     }
 
+    fn topic_operations(&self, topic: &TopicName) -> Result<Option<Vec<&'static str>>, Error> {
+        topics::operations(&self.0, topic)
+    }
+
     fn replicas(&self, names: &[TopicName]) -> Result<Vec<Result<Vec<ReplicaCounts>, Error>>, Error> {
         query_topics_in_chunks(names, "describing", "Describe", |chunk| {
             let deadline = deadline_after(READ_TIMEOUT);

@@ -6,12 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{TopicId, TopicName};
+use kafka_core::client::acl::OPERATIONS;
 use kafka_core::client::admin::{
     AuthorizedOperations, ConfigChange, NewTopic, ReplicaCounts, ReplicaDefaults, TopicConfig, TopicConfigs,
     TopicDescription, TopicList, ValidatedTopic,
 };
 use kafka_core::error::{Error, ErrorKind};
-use kafka_protocol::ResponseError::{InvalidPartitions, InvalidReplicationFactor, InvalidRequest, PolicyViolation};
+use kafka_protocol::ResponseError::{
+    InvalidPartitions, InvalidReplicationFactor, InvalidRequest, PolicyViolation, TopicAuthorizationFailed,
+};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
@@ -132,6 +135,19 @@ pub(super) fn describe(
         };
     }
     Ok(found)
+}
+
+pub(super) fn operations(pool: &Pool, topic: &TopicName) -> Result<Option<Vec<&'static str>>, Error> {
+    let request = metadata_request(&[topic], AuthorizedOperations::Include);
+    let metadata = pool.metadata(request, deadline_after(READ_TIMEOUT))?;
+    let Some(found) = metadata.topics.first() else { return Ok(None) };
+    if found.error_code == TopicAuthorizationFailed.code() {
+        return Ok(Some(Vec::new()));
+    }
+    // Each operation has the bit of its code. A client that gets a response may at least describe the topic.
+    let bits = found.topic_authorized_operations;
+    let allowed = OPERATIONS.into_iter().enumerate().filter(|(code, _)| bits & (1 << code) != 0);
+    Ok((bits > 0).then(|| allowed.map(|(_, name)| name).collect()))
 }
 
 fn metadata_request(

@@ -4,21 +4,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use common::clock::now_ms;
 use common::ids::TopicPartition;
-use kafka_core::error::Error;
-use kafka_net::librdkafka::mock::PlainReader;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
+use super::background::Background;
 use super::producer;
-use crate::output::failure::Failure;
+use super::reader::Reader;
 
-/// How often the reader checks whether it must stop.
-const POLL_TIMEOUT: Duration = Duration::from_millis(50);
+/// The longest pause of each partition.
+pub type Silences = BTreeMap<TopicPartition, Duration>;
 
 /// The arrivals of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,17 +27,24 @@ pub struct Arrived {
     pub next: u64,
     /// The arrival times, without duplicates.
     times: Vec<Instant>,
+    /// For each of them, the age of the first record in milliseconds.
+    latencies_ms: Vec<u32>,
 }
 
 impl Arrived {
     /// Adds a record with this number.
-    pub fn add(&mut self, number: Option<u64>, now: Instant) {
+    pub fn add(&mut self, number: Option<u64>, latency_ms: u32, now: Instant) {
         self.records += 1;
         self.next = self.next.max(number.map_or(0, |number| number + 1));
         // Pauses are measured in milliseconds.
         if self.times.last().is_none_or(|last| now.duration_since(*last) >= Duration::from_millis(1)) {
             self.times.push(now);
+            self.latencies_ms.push(latency_ms);
         }
+    }
+
+    pub fn latencies_ms_since(&self, from: Instant) -> &[u32] {
+        &self.latencies_ms[self.times.partition_point(|time| *time < from)..]
     }
 
     /// The longest interval without an arrival that overlaps the time between `from` and `to`.
@@ -56,61 +61,42 @@ pub type Log = BTreeMap<TopicPartition, Arrived>;
 
 /// Measures arrivals until it is dropped.
 pub struct Arrivals {
-    shared: Arc<Shared>,
-    thread: Option<JoinHandle<Result<(), Error>>>,
-}
-
-#[derive(Default)]
-struct Shared {
-    stop: AtomicBool,
-    log: Mutex<Log>,
+    pub thread: Background,
+    log: Arc<Mutex<Log>>,
 }
 
 impl Arrivals {
     /// Starts to measure.
-    pub fn watch(reader: PlainReader) -> Self {
-        let shared = Arc::new(Shared::default());
-        let thread = thread::spawn({
-            let shared = Arc::clone(&shared);
-            move || follow(&reader, &shared)
+    pub fn watch(mut reader: Reader) -> Self {
+        let log = Arc::new(Mutex::new(Log::new()));
+        let shared = Arc::clone(&log);
+        let thread = Background::start(move |may_go_on| {
+            while may_go_on() {
+                reader.next(|partition, record| {
+                    let now = Instant::now();
+                    let latency_ms = record.timestamp_ms.and_then(|sent_ms| u32::try_from(now_ms() - sent_ms).ok());
+                    let mut log = shared.lock();
+                    log.entry(partition.clone()).or_default().add(
+                        producer::number(record),
+                        latency_ms.unwrap_or(0),
+                        now,
+                    );
+                })?;
+            }
+            Ok(())
         });
-        Self { shared, thread: Some(thread) }
+        Self { thread, log }
     }
 
     /// The arrivals so far. The reader waits while the lock is held.
     pub fn log(&self) -> MutexGuard<'_, Log> {
-        self.shared.log.lock()
+        self.log.lock()
     }
 
-    /// Returns the error of the reader if it has stopped by itself.
-    pub fn check(&mut self) -> Result<(), Failure> {
-        if self.thread.as_ref().is_some_and(JoinHandle::is_finished) { self.stop() } else { Ok(()) }
+    pub fn silences(&self, from: Instant) -> Silences {
+        let now = Instant::now();
+        self.log().iter().map(|(name, arrived)| (name.clone(), arrived.longest_silence(from, now))).collect()
     }
-
-    /// Stops measuring. Returns the error of the reader, even if it has stopped before.
-    pub fn stop(&mut self) -> Result<(), Failure> {
-        self.shared.stop.store(true, Ordering::Relaxed);
-        let ended = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
-        Ok(ended.map_err(|_| Failure::failed("the consumer of the target panicked"))??)
-    }
-}
-
-impl Drop for Arrivals {
-    fn drop(&mut self) {
-        // The result is no longer needed.
-        let _ = self.stop();
-    }
-}
-
-fn follow(reader: &PlainReader, shared: &Shared) -> Result<(), Error> {
-    while !shared.stop.load(Ordering::Relaxed) {
-        reader.next(POLL_TIMEOUT, |partition, record| {
-            let (number, now) = (producer::number(record.key), Instant::now());
-            let mut log = shared.log.lock();
-            log.entry(partition).or_default().add(number, now);
-        })?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -123,7 +109,7 @@ mod tests {
         let at = |millis| start + Duration::from_millis(millis);
         let silence = |times: &[u64], from, to| {
             let mut arrived = Arrived::default();
-            times.iter().zip(0..).for_each(|(time, number)| arrived.add(Some(number), at(*time)));
+            times.iter().zip(0..).for_each(|(time, number)| arrived.add(Some(number), 0, at(*time)));
             arrived.longest_silence(at(from), at(to)).as_millis()
         };
         assert_eq!(silence(&[], 0, 70), 70);
@@ -137,7 +123,7 @@ mod tests {
     fn repeated_records_count_but_make_no_progress() {
         let (mut arrived, now) = (Arrived::default(), Instant::now());
         for number in [0, 1, 2, 1, 2, 3] {
-            arrived.add(Some(number), now);
+            arrived.add(Some(number), 0, now);
         }
         assert_eq!((arrived.records, arrived.next), (6, 4));
     }
