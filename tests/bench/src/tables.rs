@@ -45,7 +45,8 @@ pub fn benchmarks(setup: &Setup, report: &Report) -> Vec<Region> {
         ("behind", where_behind(report)),
         ("failover", format!("{failover}\n\n{moves}")),
         ("lifecycle", lifecycle_summary(&report.lifecycle)),
-        ("others", format!("{}\n\n{}", figures(others.into_iter().flatten()), side_by_side(&report.consistent))),
+        ("others", figures(others.into_iter().flatten())),
+        ("consistent", side_by_side(&report.consistent)),
         ("controllers", figures(report.controllers.iter().filter(is_shown))),
     ]
 }
