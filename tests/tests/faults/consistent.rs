@@ -97,6 +97,13 @@ fn a_failover_completes_whole_transactions_and_the_others_are_recovered() {
     sites.add_route("r", "bank", "--consistent on");
     wait_for_a_new_point(&sites.fleet, "r");
     assert_eq!(sites.fleet.table().counts().into_values().max(), Some(TOPICS.len()));
+    sites.ok(&format!("assignment pin -r r -t {DEBITS} -p 0 --to w1"));
+    for verb in ["pin", "move"] {
+        sites.expect(&format!("assignment {verb} -r r -t {CREDITS} -p 0 --to w2"), 4, &["one worker", DEBITS]);
+    }
+    sites.fleet.wait_for_counts(&[("w1", TOPICS.len())]);
+    sites.ok(&format!("assignment unpin -r r -t {DEBITS} -p 0"));
+    wait_for_a_new_point(&sites.fleet, "r");
     for flags in ["--rolling", &format!("--now --topic {DEBITS}")] {
         let refused = sites.run(&format!("route switch r {flags}"));
         assert!(refused.code != 0 && refused.contains("--consistent on"), "{refused}");
