@@ -63,6 +63,13 @@ impl Browser {
         self.ask("/url", &json!({"url": url}));
     }
 
+    /// Shows the following pages as on a phone with this width.
+    #[track_caller]
+    pub fn set_width(&self, pixels: u32) {
+        let metrics = json!({"width": pixels, "height": 844, "deviceScaleFactor": 1, "mobile": true});
+        self.ask("/goog/cdp/execute", &json!({"cmd": "Emulation.setDeviceMetricsOverride", "params": metrics}));
+    }
+
     /// The result of a JavaScript expression.
     #[track_caller]
     pub fn evaluate(&self, expression: &str) -> Value {

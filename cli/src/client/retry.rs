@@ -180,10 +180,14 @@ impl Client {
     ) -> Result<R, Failure> {
         let deadline = Instant::now() + self.timeout;
         let mut search = Search::new(&self.controllers);
+        search.ask_next(self.leader.borrow().clone());
         let mut found: Option<R> = None;
         while let Some(address) = search.next() {
             match self.once(&address, deadline, Duration::ZERO, &call).await {
-                Ok(reply) if is_best(&reply) => return Ok(reply),
+                Ok(reply) if is_best(&reply) => {
+                    self.leader.replace(Some(address));
+                    return Ok(reply);
+                }
                 Ok(reply) => {
                     search.ask_next(leader(&reply));
                     if found.as_ref().is_none_or(|found| worth(&reply) > worth(found)) {

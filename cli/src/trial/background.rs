@@ -4,10 +4,14 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use kafka_core::error::Error;
 
 use crate::output::failure::Failure;
+
+/// A thread that waits for a lost cluster is left to itself after this time, so that Ctrl-C works at once.
+const DROP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Dropping it stops the thread.
 pub struct Background {
@@ -40,7 +44,10 @@ impl Background {
 
 impl Drop for Background {
     fn drop(&mut self) {
-        // The result is no longer needed.
-        let _ = self.stop();
+        self.must_stop.store(true, Ordering::Relaxed);
+        let deadline = Instant::now() + DROP_TIMEOUT;
+        while self.thread.borrow().as_ref().is_some_and(|thread| !thread.is_finished()) && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(10));
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! `replisome drill`. The tier `long` has the drill on three brokers with TLS, and with faults.
 
+use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::drill::{DEADLINE, Production, USERS, passed};
 use replisome_tests::fleet::{Fleet, items, words};
@@ -19,6 +20,7 @@ fn a_drill_passes_beside_production_and_leaves_nothing_behind() {
     let mut interrupted = production.start_drill("");
     interrupted.wait_for_output("moving a partition", DEADLINE);
     production.assert_no_alarm();
+    interrupted.wait_for_output("failing back", DEADLINE);
     interrupted.signal(Signal::Interrupt);
     interrupted.wait_for_code(1, DEADLINE);
     assert!(interrupted.stdout().starts_with("incomplete"), "{}", interrupted.tail());
@@ -30,7 +32,13 @@ fn a_drill_passes_beside_production_and_leaves_nothing_behind() {
     production.assert_no_alarm();
     assert_ne!(production.inventory(), before.0);
 
-    let report = passed(&mut production.start_drill("-o json"));
+    let mut drill = production.start_drill("-o json");
+    drill.wait_for_output("writing and reading at the standby", DEADLINE);
+    // As a consumer with a wildcard would.
+    let standby = Admin::new(east.bootstrap());
+    let scratch = standby.topics().into_keys().find(|topic| topic.ends_with(".plain")).expect("a scratch topic");
+    standby.commit("billing", &scratch, 0, 1, "");
+    let report = passed(&mut drill);
     assert_eq!(items(&report["claims"]).len(), 4);
     assert_eq!([&report["readiness"]["state"], &report["not_rehearsed"]], [&json!("ready"), &json!([])]);
     for number in ["/latency_ms/median", "/longest_pause_seconds", "/failover_seconds", "/rpo_seconds"] {

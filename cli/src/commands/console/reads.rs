@@ -7,7 +7,8 @@ use std::time::Duration;
 use common::route_options::RouteSpec;
 use proto::v1::{
     Assignment, Event, GetHistoryRequest, GetStatusReply, GetTopologyRequest, Group, ListAssignmentsRequest,
-    ListEventsRequest, ListGroupsRequest, ListTopicsRequest, Route, RouteHistory, Topic, TopologyCluster,
+    ListEventsRequest, ListGroupsRequest, ListTopicsRequest, Route, RouteHistory, RoutePartition, Topic,
+    TopologyCluster,
 };
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -17,6 +18,7 @@ use super::request::query::{Part, Window};
 use crate::client::{self, Admin, Fleet, coverage};
 use crate::output::coverage::CoverageFields;
 use crate::output::failure::Failure;
+use crate::output::print;
 
 /// The status serves all browsers for so many times as long as it took, so that a team does not keep the leader of a large fleet busy.
 const STATUS_REUSE: u32 = 4;
@@ -103,6 +105,13 @@ impl Reads {
         let request = ListAssignmentsRequest { skip: window.skip, limit: window.limit, ..filter };
         let reply = self.fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?;
         Ok(Part { rows: reply.assignments, window, total: reply.total })
+    }
+
+    pub async fn partition(&self, id: &RoutePartition) -> Result<Assignment, Failure> {
+        let filter = ListAssignmentsRequest { route: id.route.clone(), topic: id.topic.clone(), ..Default::default() };
+        let mut rows = self.partitions(filter, Window { key: "", skip: id.partition, limit: 1 }).await?.rows;
+        rows.retain(|row| row.partition.as_ref() == Some(id));
+        print::only(rows, &format!("partition {}/{}", id.topic, id.partition))
     }
 
     /// The groups of a route, and why they are not known, if so.

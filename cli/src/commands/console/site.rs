@@ -133,7 +133,11 @@ impl Site {
             "/events" => {
                 pages::events::page(view, &rows.of(reads.events(|event| pages::events::matches(query, event)).await?))
             }
-            "/confirm" if view.may_change => pages::change::confirm(view, &Action::parse(query)?),
+            "/confirm" if view.may_change => {
+                let action = Action::parse(query)?;
+                let moved = if let Action::Move(id) = &action { Some(reads.partition(id).await?) } else { None };
+                pages::change::confirm(view, &action, moved.as_ref())
+            }
             "/confirm" => return Err(read_only()),
             _ => return Err(missing("page", path)),
         })

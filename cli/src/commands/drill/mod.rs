@@ -5,7 +5,7 @@
 //!                                                     └─ pulse: tells other drills that this one runs
 //! ```
 //!
-//! Everything that a drill creates contains its name. By that name, the fleet keeps it out of patterns, metrics, problems and
+//! What a drill creates contains its name, and its recovery refers to it. By that name, the fleet keeps it out of patterns, metrics, problems and
 //! the failover of a site, and a later drill finds what a crash has left. A drill changes nothing else, and kills nothing.
 
 mod application;
@@ -24,10 +24,11 @@ use std::time::Duration;
 
 use common::clock::now_ms;
 use common::ids::RouteName;
+use tokio::time::sleep;
 
-use crate::client::FleetArgs;
+use crate::client::{Fleet, FleetArgs};
 use crate::daemon::signals::{Signals, unless_signal};
-use crate::output::failure::Failure;
+use crate::output::failure::{Exit, Failure};
 use crate::output::{self, print};
 use plan::Plan;
 use report::{Measurements, Report};
@@ -68,9 +69,12 @@ impl DrillCommand {
     pub fn run(self) -> Result<(), Failure> {
         self.fleet.run(async |mut fleet| {
             let started_ms = now_ms();
-            let plan = Plan::read(&mut fleet, &self.route).await?;
-            let has_transactions = permissions::check(&plan)?;
-            cleanup::remove_dead_drills(&fleet, &plan).await?;
+            let (plan, has_transactions) =
+                prepare(&mut fleet, &self.route).await.map_err(|failure| match failure.exit {
+                    // That code is the verdict of a drill that has run.
+                    Exit::Failed => Failure { exit: Exit::Conflict, ..failure },
+                    _ => failure,
+                })?;
             let mut signals = Signals::listen()?;
             let mut measured = Measurements::default();
             // A signal waits for this, so that no request creates anything after the cleanup.
@@ -82,9 +86,7 @@ impl DrillCommand {
                 }
                 Err(failure) => Err(failure),
             };
-            output::note("deleting the scratch routes, topics and groups");
-            let removed = unless_signal(cleanup::remove(&fleet, &plan, &plan.name), &mut signals).await;
-            let left = removed.unwrap_or_else(|signal| Err(Failure::failed(signal))).err();
+            let left = clean_up(&fleet, &plan).await.err();
             // The report is of use without the route's current state.
             let route = find_route(&fleet, self.route.as_str()).await.ok();
             let report = Report::new(&plan.route, route.as_ref(), started_ms..now_ms(), &measured, ending.err(), left);
@@ -92,4 +94,21 @@ impl DrillCommand {
             report.failure().map_or(Ok(()), Err)
         })
     }
+}
+
+/// Creates nothing. Also returns whether both clusters have transactions.
+async fn prepare(fleet: &mut Fleet, route: &RouteName) -> Result<(Plan, bool), Failure> {
+    let plan = Plan::read(fleet, route).await?;
+    let has_transactions = permissions::check(&plan)?;
+    cleanup::remove_dead_drills(fleet, &plan).await?;
+    Ok((plan, has_transactions))
+}
+
+async fn clean_up(fleet: &Fleet, plan: &Plan) -> Result<(), Failure> {
+    // Only a signal after the note may stop it. The runtime delivers earlier ones meanwhile.
+    sleep(Duration::from_millis(50)).await;
+    let mut signals = Signals::listen()?;
+    output::note("deleting the scratch routes, topics and groups");
+    let removed = unless_signal(cleanup::remove(fleet, plan, &plan.name), &mut signals).await;
+    removed.unwrap_or_else(|signal| Err(Failure::failed(signal)))
 }

@@ -5,6 +5,7 @@ use common::ids::{DRILL_PREFIX, Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka_core::client::admin::NewTopic;
 use kafka_core::error::{Error, ErrorKind};
+use kafka_core::properties::principal;
 use kafka_net::librdkafka::ApplicationProducer;
 use leader::routes::groups::ROUTE_GROUP_PREFIX;
 
@@ -89,9 +90,8 @@ impl Lacking<'_> {
 
     fn add_flags(&mut self, flags: &str) {
         let config = &self.site.config;
-        let user = config.properties.0.get("sasl.username").filter(|user| !user.contains("${"));
-        let principal =
-            command!("--allow-principal {}", format!("User:{}", user.map_or("NAME", String::as_str))).line();
+        let name = principal(&config.properties).unwrap_or_else(|| "User:NAME".to_owned());
+        let principal = command!("--allow-principal {}", name).line();
         self.grants.push(format!("cluster {}: `{principal} {flags}`", config.name));
     }
 }

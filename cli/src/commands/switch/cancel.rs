@@ -16,7 +16,7 @@ use crate::output::{self, print};
 
 /// The switches of reverse routes that the command means. Empty if it means the switches in progress.
 pub async fn reverse_switches(fleet: &Fleet, args: &SwitchArgs) -> Result<Vec<Selected>, Failure> {
-    let all = client::routes(fleet).await?;
+    let all = client::lasting_routes(fleet).await?;
     let meant = Vec::from_iter(all.iter().filter(|route| args.selects(route)));
     // The leader cancels them for a failover.
     if !args.now && meant.iter().any(|route| has_switch_in_progress(route, &args.topic)) {

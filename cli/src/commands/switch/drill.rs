@@ -12,9 +12,16 @@ use crate::client::Fleet;
 use crate::daemon::signals::Signals;
 use crate::output::failure::Failure;
 
-/// The first two are about the ACLs of applications, which use no topic of a drill. Offsets always differ after stranded
-/// records, and the drill itself counts what a group skips.
-const ACCEPTED: [Code; 4] = [Code::TopicsExposed, Code::WritesDenied, Code::OffsetsDiffer, Code::GroupsAhead];
+const ACCEPTED: [Code; 5] = [
+    // No application needs the topics of a drill, although one with a wildcard can read them.
+    Code::TopicsExposed,
+    Code::WritesDenied,
+    Code::GroupsUnselected,
+    // That always follows stranded records.
+    Code::OffsetsDiffer,
+    // The drill counts what its group skips.
+    Code::GroupsAhead,
+];
 
 /// Prints only what it waits for.
 pub async fn switch_drill(fleet: &Fleet, route: Route, is_failover: bool, wait: Duration) -> Result<(), Failure> {
@@ -23,5 +30,7 @@ pub async fn switch_drill(fleet: &Fleet, route: Route, is_failover: bool, wait: 
     let plan = args.plan(reverse::default_name(&route.name).parse().map_err(Failure::failed)?);
     let selected = Selected { route, plan, is_of_site: false, has_warned: true };
     let reports = drive::run(fleet, vec![selected], wait, &mut Signals::listen()?).await;
-    reports.iter().find_map(|report| report.ending.failure()).map_or(Ok(()), Err)
+    let Some(failure) = reports.iter().find_map(|report| report.ending.failure()) else { return Ok(()) };
+    // Further lines say how to go on with a route that the drill is about to remove.
+    Err(Failure::new(failure.exit, failure.text.lines().next().unwrap_or_default()))
 }

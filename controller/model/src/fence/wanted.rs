@@ -121,7 +121,9 @@ impl Opposite {
     fn of(state: &State, ours: &RouteSettings) -> Arc<Self> {
         state.derived((ours.source.clone(), ours.target.clone()), || {
             let mut opposite = Self::default();
-            for (name, route) in state.routes() {
+            for (name, route) in
+                state.routes().iter().filter(|(name, _)| common::ids::drill_in(name.as_str()).is_none())
+            {
                 if route.settings.source == ours.target && route.settings.target == ours.source {
                     opposite.has_switched_route |= route.is_switched();
                     let moved = state.topics_of(name).filter(|(_, topic)| has_moved(route, topic));

@@ -71,7 +71,9 @@ fn switch_conditions(observed: &Observation, clusters: &[Condition], plan: &Swit
     conditions.extend(records(observed, plan));
     conditions.extend(offsets(observed, plan));
     conditions.extend(group_conditions::all(observed, lacks_source, unread_bound));
-    conditions.push(writers(observed));
+    // Nobody sees other producers at a target that does not respond.
+    let lacks_target = states(Code::TargetReplaced).any(|state| state == ConditionState::Unknown);
+    conditions.extend(Some(writers(observed)).filter(|found| !lacks_target || found.state != ConditionState::Ok));
     conditions.extend(filter(observed));
     if plan.is_failover() && !states(Code::NotConsistent).any(|state| state == ConditionState::Ok) {
         conditions.extend(streams(observed));

@@ -1,10 +1,12 @@
 //! The state that the tasks of a node share.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use model::table::stored::OLDEST;
 use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
 
 use crate::log::proposer::RaftLog;
 use crate::membership::lag::LogHistory;
@@ -29,6 +31,8 @@ pub(super) struct Inner {
     pub absence: watch::Sender<Option<Absence>>,
     /// Held during a membership change, so that only one runs at a time.
     pub changing: Mutex<()>,
+    /// When a probe of each member has last timed out, unless it has responded since.
+    pub timed_out_at: parking_lot::Mutex<BTreeMap<u64, Instant>>,
     pub heard: Arc<Heard>,
     pub network: Network,
     pub status: watch::Sender<RaftStatus>,

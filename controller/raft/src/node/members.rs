@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::states::ControllerRole;
@@ -11,7 +12,7 @@ use openraft::{ChangeMembers, ServerState};
 use proto::v1::ProbeReply;
 use proto::wire::reason;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::RaftNode;
@@ -30,10 +31,29 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of a probe. It needs one round trip, because the connections to members are kept open.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a probe that has timed out stands for the next ones.
+const SILENCE_VALIDITY: Duration = Duration::from_secs(5);
 
 impl RaftNode {
     /// All members with their responses within a second. Works without a leader.
     pub async fn controllers(&self) -> Vec<ControllerView> {
+        self.controllers_except(&BTreeSet::new()).await
+    }
+
+    /// Like `controllers`, for a caller that asks every second. It does not wait again for a member that has just let a probe
+    /// time out. That one is probed in the background, so it shows as reachable in the first call after its response.
+    pub async fn controllers_at_once(&self) -> Vec<ControllerView> {
+        let mut silent = self.0.timed_out_at.lock().clone();
+        silent.retain(|_, timed_out_at| timed_out_at.elapsed() < SILENCE_VALIDITY);
+        let addresses = BTreeMap::from_iter(silent.keys().filter_map(|id| Some((*id, self.address_of(*id)?))));
+        if !addresses.is_empty() {
+            let node = Arc::clone(&self.0);
+            tokio::spawn(async move { node.probe(&addresses).await });
+        }
+        self.controllers_except(&silent.into_keys().collect()).await
+    }
+
+    async fn controllers_except(&self, silent: &BTreeSet<u64>) -> Vec<ControllerView> {
         let metrics = self.0.metrics();
         let membership = metrics.membership_config.membership();
         let mut members: BTreeMap<u64, String> =
@@ -43,7 +63,9 @@ impl RaftNode {
             members.clone_from(&self.0.settings.initial_members);
             voters = members.keys().copied().collect();
         }
-        let mut responses = self.0.probe(&members).await;
+        let mut probed = members.clone();
+        probed.retain(|id, _| !silent.contains(id));
+        let mut responses = self.0.probe(&probed).await;
         let view = |(id, address)| {
             let votes = voters.contains(&id);
             match responses.remove(&id) {
@@ -191,6 +213,7 @@ impl Inner {
     }
 
     async fn probe_within(&self, members: &BTreeMap<u64, String>, limit: Duration) -> BTreeMap<u64, ProbeResult> {
+        let started = Instant::now();
         let mut probes = JoinSet::new();
         let probe_request = self.probe_request();
         for (id, address) in members.clone() {
@@ -204,10 +227,19 @@ impl Inner {
                 } else {
                     network.probe(&address, probe_request, limit).await
                 };
-                (id, reply.map_err(|status| reason(&status)))
+                (id, reply.map_err(|status| reason(&status)), started.elapsed() >= limit)
             });
         }
-        probes.join_all().await.into_iter().collect()
+        let mut results = BTreeMap::new();
+        for (id, result, is_late) in probes.join_all().await {
+            if result.is_ok() {
+                self.timed_out_at.lock().remove(&id);
+            } else if is_late {
+                self.timed_out_at.lock().insert(id, Instant::now());
+            }
+            results.insert(id, result);
+        }
+        results
     }
 
     /// Completes interrupted changes whenever this node leads. Until then decisions need a majority of both sets of

@@ -165,6 +165,7 @@ impl RaftNode {
             log: Arc::new(RaftLog::start(raft.clone(), table)),
             absence: watch::Sender::default(),
             changing: Mutex::default(),
+            timed_out_at: parking_lot::Mutex::default(),
             status: watch::Sender::default(),
             log_history: watch::Sender::default(),
             acts_for,

@@ -121,7 +121,7 @@ impl Metrics {
             }
         }
         self.page.workers.iter().for_each(|worker| write_worker(scrape, worker));
-        self.page.routes.iter().filter(|route| route.drill().is_none()).for_each(|route| write_route(scrape, route));
+        self.page.routes.iter().for_each(|route| write_route(scrape, route));
         for ((task, route), health) in &self.tasks {
             let labels: [Label<'_>; 2] = [("task", task), ("route", route)];
             scrape.add(TASK_AGE, &labels, health.age().as_secs_f64());

@@ -36,6 +36,9 @@ use outages::{CopyingRoutes, Outages};
 use quotas::{Quotas, rate_limit_conditions};
 use stalls::Stall;
 
+const NOTE_ON_DRILL: &str =
+    "a drill runs, or has crashed; it or the next one deletes its routes, which only `replisome route list` shows";
+
 /// What the leader knows without a request. The page, the metrics and the history are made from it.
 #[derive(Default)]
 pub struct Overview {
@@ -53,7 +56,7 @@ pub struct Overview {
 /// The page.
 pub async fn get(server: &Server) -> v1::GetStatusReply {
     let led = server.read_table(|leading| (overview(leading), Some(leading.onsets.clone())));
-    let (controllers, led) = tokio::join!(controllers::all(server), led);
+    let (controllers, led) = tokio::join!(controllers::all_at_once(server), led);
     let (Overview { mut page, conditions, unused, .. }, onsets) =
         led.unwrap_or_else(|_| (Overview { page: unled(server), ..Overview::default() }, None));
     let misconfigured = clusters::misconfigured(server, unused).await;
@@ -99,7 +102,7 @@ pub fn overview(leading: &Leadership) -> Overview {
     let mut copying = CopyingRoutes::default();
     let mut slow = rolling::SlowTopics::default();
     leading.handle.prune_reached(&state);
-    let sums = observed.sums(&state, |row| {
+    let mut sums = observed.sums(&state, |row| {
         row.progress.iter().for_each(|progress| quotas.note(progress));
         offsets.note(&row);
         copying.note(&leading.handle, &row);
@@ -118,6 +121,7 @@ pub fn overview(leading: &Leadership) -> Overview {
     // A drill strands records on purpose, and reports its own trouble.
     let drills = Vec::from_iter(routes.extract_if(.., |route| route.drill().is_some()));
     let is_drill = |name: &str| drills.iter().any(|route| route.name == name);
+    sums.retain(|(route, _), _| !is_drill(route.as_str()));
     stalls.retain(|stall| !is_drill(stall.route.as_str()));
     let CurrentConditions { mut of_targets, mut of_requests } = current;
     let is_there = |session| observed.liveness.get(&session).is_some_and(|liveness| liveness.connected);
@@ -151,7 +155,6 @@ pub fn overview(leading: &Leadership) -> Overview {
     conditions.extend(rolling::lost_topics(&state));
     rolling::add_lags(&state, &slow, &mut conditions);
     conditions.retain_mut(|condition| condition.scope.remove_routes(is_drill));
-    routes.extend(drills);
     let count =
         |condition: PartitionState| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
     let coded_notes = condition::notes(&conditions);
@@ -166,6 +169,7 @@ pub fn overview(leading: &Leadership) -> Overview {
         rebalance: Some(rebalance::state(&state)),
         notes: members::note_on_format(&state)
             .into_iter()
+            .chain((!drills.is_empty()).then(|| NOTE_ON_DRILL.to_owned()))
             .chain(coded_notes.iter().map(|note| note.text.clone()))
             .collect(),
         coded_notes,

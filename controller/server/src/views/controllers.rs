@@ -20,6 +20,11 @@ pub async fn all(server: &Server) -> Vec<v1::Controller> {
     server.raft.controllers().await.into_iter().map(row).collect()
 }
 
+/// For the status, which the console requests every second.
+pub async fn all_at_once(server: &Server) -> Vec<v1::Controller> {
+    server.raft.controllers_at_once().await.into_iter().map(row).collect()
+}
+
 fn row(view: ControllerView) -> v1::Controller {
     let ControllerView { id, address, role, term, applied, software, votes, warning, trouble, format, entries_behind } =
         view;

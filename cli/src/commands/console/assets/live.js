@@ -7,11 +7,20 @@ const REST = 4;
 const REST_MAX_MS = 10000;
 const INCLUDE_EVERY_MS = 15000;
 const LOAD_MAX_MS = 30000;
+// So long may a part stay out of date while the user works with it, and a page while its next version loads.
+const HOLD_MAX_MS = 8000;
+// A swipe goes on after the finger has left the screen.
+const SWIPE_MS = 500;
 
 const toggle = document.getElementById("live");
 const offline = document.getElementById("offline");
 /** The HTML that the server last sent for each part. */
 const known = new Map([...document.querySelectorAll(PARTS)].map((part) => [part.id, part.outerHTML]));
+/** Since when each part waits for its replacement. @type {Map<string, number>} */
+const heldSince = new Map();
+/** The last element that has scrolled. @type {{ target: EventTarget | null, at: number }} */
+let swipe = { target: null, at: 0 };
+document.addEventListener("scroll", ({ target }) => (swipe = { target, at: performance.now() }), true);
 
 /** @param {string} url @returns {Promise<Document>} */
 async function load(url) {
@@ -44,17 +53,55 @@ function replace(old, part) {
   /** @type {HTMLElement | undefined} */ (alike(part)[place])?.focus({ preventScroll: true });
 }
 
-/** Whether the user clicks or types in a part, or has selected text in it. @param {Element} part */
+/** Whether the user clicks, types or swipes in a part, or has selected text in it. @param {Element} part */
 function isInUse(part) {
   const selection = getSelection();
   const isSelected = selection !== null && !selection.isCollapsed && selection.containsNode(part, true);
-  return isSelected || part.matches(":active, form:focus-within");
+  const isSwiped = performance.now() - swipe.at < SWIPE_MS && swipe.target instanceof Element && part.contains(swipe.target);
+  return isSelected || isSwiped || part.matches(":active");
+}
+
+/** Replaces a part, unless the user works with it. It is then marked, and replaced a little later anyway.
+ * @param {Element} old @param {Element} part @returns {boolean} whether it was replaced */
+function update(old, part) {
+  // A form has no figures, and would lose what the user has typed.
+  if (old.matches("form:focus-within")) return false;
+  const since = heldSince.get(old.id) ?? performance.now();
+  if (isInUse(old) && performance.now() - since < HOLD_MAX_MS) {
+    heldSince.set(old.id, since);
+    old.classList.add("held");
+    return false;
+  }
+  heldSince.delete(old.id);
+  if (old.contains(getSelection()?.anchorNode ?? null)) getSelection()?.removeAllRanges();
+  replace(old, part);
+  return true;
+}
+
+/** Shows why the page is out of date, or nothing. @param {string} why @param {boolean} [offersReload] */
+function showOutdated(why, offersReload = false) {
+  document.body.classList.toggle("outdated", why !== "");
+  if (toggle) toggle.textContent = why ? "Out of date" : "Live";
+  if (!offline || offline.dataset.why === why) return;
+  Object.assign(offline, { hidden: !why, textContent: `${why} This page is out of date.` }).dataset.why = why;
+  if (offersReload) offline.append(" ", Object.assign(document.createElement("a"), { href: "./", textContent: "Show the controllers" }));
 }
 
 async function refresh() {
+  const slow = setTimeout(() => showOutdated("The fleet responds slowly."), HOLD_MAX_MS);
   const page = await load(location.href).catch(() => null);
-  offline?.toggleAttribute("hidden", page !== null);
-  if (!page) return;
+  clearTimeout(slow);
+  if (!page) return showOutdated("The console does not respond.");
+  // An election takes seconds, and must not cost the user the position, the focus and what is typed.
+  const isWithoutLeader = page.body.hasAttribute("data-without-leader");
+  if (isWithoutLeader && !document.body.hasAttribute("data-without-leader")) {
+    const session = page.getElementById("session");
+    if (session) document.getElementById(session.id)?.replaceWith(session);
+    known.delete("session");
+    return showOutdated("No controller leads.", true);
+  }
+  document.body.toggleAttribute("data-without-leader", isWithoutLeader);
+  showOutdated("");
   const parts = [...page.querySelectorAll(PARTS)];
   document.title = page.title;
   for (const id of [...known.keys()].filter((id) => !page.getElementById(id))) {
@@ -68,8 +115,7 @@ async function refresh() {
       if (previous) previous.after(part);
       else document.querySelector("main")?.prepend(part);
       known.set(part.id, html);
-    } else if (known.get(part.id) !== html && !isInUse(old)) {
-      replace(old, part);
+    } else if ((known.get(part.id) !== html || heldSince.has(part.id)) && update(old, part)) {
       known.set(part.id, html);
     }
     if (isInMain) previous = document.getElementById(part.id);
@@ -82,7 +128,7 @@ async function include() {
   if (!url) return;
   const page = await load(url).catch(() => null);
   const old = document.querySelector("[data-include]");
-  if (!old) return;
+  if (!old || page?.body.hasAttribute("data-without-leader")) return;
   const part = /** @type {Element} */ (old.cloneNode());
   const placeholder = new DOMParser().parseFromString(known.get(old.id) ?? "", "text/html");
   const content = page?.getElementById(old.id) ?? page?.getElementById("failure") ?? placeholder.getElementById(old.id);

@@ -12,8 +12,16 @@ use crate::output::units;
 pub fn matches(query: &Query, event: &Event) -> bool {
     let is = |key, value: &str| ["", value].contains(&query.get(key));
     let text = query.get("text").to_lowercase();
-    let has_text = [&event.text, &event.topic, &event.actor].iter().any(|field| field.to_lowercase().contains(&text));
-    is("kind", &event.kind) && is("route", &event.route) && has_text
+    let has_text = [&event.text, &place(event), &event.actor].iter().any(|field| field.to_lowercase().contains(&text));
+    // A lost worker or an election can explain what has happened to any route.
+    let is_of_route = is("route", &event.route) || event.kind == "session";
+    is("kind", &event.kind) && is_of_route && has_text
+}
+
+/// Such as `west-east/orders/3`.
+fn place(event: &Event) -> String {
+    let partition = event.partition.map(|partition| partition.to_string()).unwrap_or_default();
+    Vec::from_iter([&*event.route, &*event.topic, &*partition].into_iter().filter(|part| !part.is_empty())).join("/")
 }
 
 pub fn page(view: View<'_>, events: &Part<Event>) -> Page {
@@ -22,15 +30,12 @@ pub fn page(view: View<'_>, events: &Part<Event>) -> Page {
     let mut routes = Vec::from_iter(view.status.routes.iter().map(|route| route.name.as_str()));
     routes.extend(Some(route).filter(|route| !route.is_empty() && !routes.contains(route)));
     let row = |event: &Event| {
-        let partition = event.partition.map(|partition| partition.to_string()).unwrap_or_default();
-        let place: Vec<_> =
-            [&event.route, &event.topic, &partition].into_iter().filter(|part| !part.is_empty()).cloned().collect();
         let time = units::time(event.time_ms);
         html! {
             td { time datetime=(time) title={ "revision " (event.revision) } { (time.split('.').next().unwrap_or_default().replace('T', " ")) } }
             td { span .tag { (event.kind) } }
-            td { (units::text(&place.join("/"))) }
-            td { (parts::text(&units::text(&event.actor))) }
+            td { (units::text(&place(event))) }
+            td .detail { (parts::text(&units::text(&event.actor))) }
             td .prose { (parts::message(&event.text)) }
         }
     };
@@ -42,7 +47,7 @@ pub fn page(view: View<'_>, events: &Part<Event>) -> Page {
             label { "Text" input type="search" name="text" value=(text); }
             button { "Filter" }
         }
-        section #events { (parts::table(view, &["Time (UTC)", "Kind", "Where", "Actor", "What"], events, html! { "No event matches." }, row)) }
+        section #events .cards { (parts::table(view, &["Time (UTC)", "Kind", "Where", "Actor", "What"], events, html! { "No event matches." }, row)) }
     };
     Page::live("Events", content)
 }

@@ -91,16 +91,16 @@ fn routes(view: View<'_>, routes: &Part<&Route>, history: &[RouteHistory]) -> Ma
                     small { (summary) }
                 }
             }
-            td .number { (grouped(route.topics.into())) }
-            td .number { (grouped(route.partitions.into())) }
-            td .number { (parts::lag(route.lag, route.lag_records, &route.lag_state)) }
-            td .lag { (lag.spark()) }
+            td .number.detail { (grouped(route.topics.into())) }
+            td .number.detail { (grouped(route.partitions.into())) }
+            td .number data-label="lag" { (parts::lag(route.lag, route.lag_records, &route.lag_state)) }
+            td .lag.detail { (lag.spark()) }
             td .number { (units::rate(route.bytes_per_second)) }
-            td { (bytes.spark()) }
+            td .detail { (bytes.spark()) }
         }
     };
     let empty = html! { "No routes. Add one with " code { "replisome route add" } };
-    html! { section #routes { h2 { "Routes" } (table(view, &columns, routes, empty, row)) } }
+    html! { section #routes .cards { h2 { "Routes" } (table(view, &columns, routes, empty, row)) } }
 }
 
 fn workers(view: View<'_>, window: Window) -> Markup {
@@ -111,19 +111,19 @@ fn workers(view: View<'_>, window: Window) -> Markup {
         html! {
             td { (parts::worker(view, &worker.id)) }
             td { (state(&worker.state)) }
-            td { (worker.pool) }
+            td .detail { (worker.pool) }
             @if has_racks { td { (parts::text(&worker.rack)) } }
-            td .number { (grouped(worker.partitions.into())) }
-            td .number { (units::rate(worker.copied_bytes_per_second)) }
-            td .number { (units::bytes(Some(worker.rss_bytes).filter(|bytes| *bytes > 0))) }
-            td { (worker.version) }
+            td .number data-label="partitions" { (grouped(worker.partitions.into())) }
+            td .number.detail { (units::rate(worker.copied_bytes_per_second)) }
+            td .number.detail { (units::bytes(Some(worker.rss_bytes).filter(|bytes| *bytes > 0))) }
+            td .detail { (worker.version) }
         }
     };
     // In a long list, those that need attention are on the first page.
     let mut workers = Vec::from_iter(&view.status.workers);
     workers.sort_by_key(|worker| worker.state == WorkerState::Live.name());
     let empty = html! { "No workers. Start one with " code { "replisome worker run" } };
-    html! { section #workers { h2 { "Workers" } (table(view, &columns, &window.of(workers), empty, row)) } }
+    html! { section #workers .cards { h2 { "Workers" } (table(view, &columns, &window.of(workers), empty, row)) } }
 }
 
 fn controllers(view: View<'_>) -> Markup {
@@ -136,12 +136,12 @@ fn controllers(view: View<'_>) -> Markup {
             @let is_leader = controller.role == ControllerRole::Leader.name();
             td { (state(if is_leader && !view.status.led { "no quorum" } else { &controller.role })) }
             td { (controller.address) }
-            td .number { (if_reached(controller.term)) }
-            td .number { (if_reached(controller.applied)) }
-            td { (units::text(&controller.version)) }
+            td .number.detail { (if_reached(controller.term)) }
+            td .number.detail { (if_reached(controller.applied)) }
+            td .detail { (units::text(&controller.version)) }
             td .prose { (message(&controller.trouble)) (message(&controller.warning)) }
         }
     };
     let all = Query::default().window("", u32::MAX).of(Vec::from_iter(&view.status.controllers));
-    html! { section #controllers { h2 { "Controllers" } (table(view, &columns, &all, html! { "None is known." }, row)) } }
+    html! { section #controllers .cards { h2 { "Controllers" } (table(view, &columns, &all, html! { "None is known." }, row)) } }
 }

@@ -30,6 +30,7 @@ use crate::output::failure::{Exit, Failure};
 
 /// The least pause before a browser loads a page again.
 pub const REFRESH: Duration = Duration::from_secs(1);
+const NO_CONTROLLER: &str = "No controller responds";
 
 /// What each page knows.
 #[derive(Clone, Copy)]
@@ -82,7 +83,7 @@ fn document(View { status, may_change, .. }: View<'_>, page: Page, root: &str) -
                 link rel="stylesheet" href={ (root) "style.css" };
                 script defer src={ (root) "live.js" } {}
             }
-            body data-refresh-ms=[page.is_live.then_some(REFRESH.as_millis())] {
+            body data-refresh-ms=[page.is_live.then_some(REFRESH.as_millis())] data-without-leader[!status.led || page.title == NO_CONTROLLER] {
                 a .skip href="#main" { "Skip to the content" }
                 header {
                     a .brand href=(root) { img src={ (root) "icon.svg" } alt=""; "Replisome" }
@@ -94,7 +95,7 @@ fn document(View { status, may_change, .. }: View<'_>, page: Page, root: &str) -
                     }
                     button #live hidden aria-pressed="true" title="Update this page by itself" { "Live" }
                 }
-                p #offline .notice.bad role="alert" hidden { "The console does not respond. This page is out of date." }
+                p #offline .notice.bad role="alert" hidden {}
                 main #main { (page.content) }
             }
         }
@@ -121,7 +122,7 @@ pub fn failure(failure: &Failure) -> Page {
 fn failure_page(failure: &Failure, root: &str) -> Page {
     let title = match failure.exit {
         Exit::NotFound => "Not found",
-        Exit::NoController => "No controller responds",
+        Exit::NoController => NO_CONTROLLER,
         Exit::Unknown | Exit::TimedOut => "The outcome is unknown",
         Exit::Failed | Exit::Usage | Exit::Conflict => "That did not work",
     };

@@ -62,7 +62,7 @@ fn names_and_reasons_stay_text() {
         route_page(view, vec![cell.clone()], vec![group]),
         worker::page(view, &status.workers[0], &window.of(vec![cell])),
         events::page(view, &window.of(vec![event])),
-        change::confirm(view, &Action::Pause("<script>".to_owned())),
+        change::confirm(view, &Action::Pause("<script>".to_owned()), None),
         failure(&Failure::failed(HOSTILE)),
     ] {
         let html = frame(view, page).into_string();

@@ -2,9 +2,9 @@
 
 use common::printable;
 use common::shell::{self, Part as Text};
-use common::states::Severity;
+use common::states::{PartitionState, Severity, WorkerState};
 use maud::{Markup, html};
-use proto::v1::{Assignment, Problem, Reason, Route};
+use proto::v1::{Assignment, Problem, Reason, Route, Worker};
 
 use super::View;
 use crate::commands::console::request::action::Action;
@@ -178,6 +178,17 @@ pub fn reason(reason: Option<&Reason>, pause_reason: &str) -> Markup {
     html! { td .prose { (message(reason.map_or("", |reason| &reason.text))) (message(pause_reason)) } }
 }
 
+/// The workers to which an operator can move a partition.
+pub fn destinations<'a>(view: View<'a>, row: &'a Assignment) -> impl Iterator<Item = &'a Worker> {
+    let route = view.status.routes.iter().find(|route| row.partition.as_ref().is_some_and(|id| id.route == route.name));
+    let can_move = row.state == PartitionState::Assigned.name() && row.pinned_to.is_empty();
+    view.status.workers.iter().filter(move |worker| {
+        let takes_work =
+            worker.state == WorkerState::Live.name() && route.is_some_and(|route| route.pool == worker.pool);
+        can_move && takes_work && worker.id != row.worker
+    })
+}
+
 pub fn partitions(view: View<'_>, part: &Part<Assignment>) -> Markup {
     let columns =
         ["Partition", "Route", "State", "Worker", "Next offset>", "Lag>", "Behind>", "Avg. load>", "Reason", ""];
@@ -185,16 +196,16 @@ pub fn partitions(view: View<'_>, part: &Part<Assignment>) -> Markup {
         let id = row.partition.clone().unwrap_or_default();
         html! {
             td { a href=(link("topic", &[("route", &id.route), ("topic", &id.topic)])) { (id.topic) } "/" (id.partition) }
-            td { a href=(link("route", &[("route", &id.route)])) { (id.route) } }
+            td .detail { a href=(link("route", &[("route", &id.route)])) { (id.route) } }
             td { (state(shown_state(&row.state, row.switched))) }
             td { (worker(view, &row.worker)) @if !row.pinned_to.is_empty() { " " span .tag { "pinned to " (row.pinned_to) } } }
-            td .number { (units::offset(row.next_offset)) @if let Some(text) = OffsetFields::of(row).text() { " " span .tag { (text) } } }
-            td .number { (lag(row.lag, row.lag_records, &row.lag_state)) }
-            td .number { (units::behind(row.lag_seconds)) }
-            td .number { (units::rate(row.bytes_per_second)) }
+            td .number.detail { (units::offset(row.next_offset)) @if let Some(text) = OffsetFields::of(row).text() { " " span .tag { (text) } } }
+            td .number data-label="lag" { (lag(row.lag, row.lag_records, &row.lag_state)) }
+            td .number.detail { (units::behind(row.lag_seconds)) }
+            td .number.detail { (units::rate(row.bytes_per_second)) }
             @if row.switched { td {} } @else { (reason(row.reason.as_ref(), &row.pause_reason)) }
-            td .number { @if !row.worker.is_empty() { (button(view, &Action::Move(id))) } }
+            td .number { @if destinations(view, row).next().is_some() { (button(view, &Action::Move(id))) } }
         }
     };
-    html! { section #partitions { h2 { "Partitions" } (table(view, &columns, part, html! { "No partitions." }, row)) } }
+    html! { section #partitions .cards { h2 { "Partitions" } (table(view, &columns, part, html! { "No partitions." }, row)) } }
 }

@@ -26,13 +26,13 @@ pub fn section(view: View<'_>) -> Markup {
                 @for code in verdict.codes() { small { (code) } }
             }
             td .prose { (route.failover_outlook().unwrap_or_default()) }
-            td { @if let Some(audit) = &route.audit { (parts::state(&audit.state)) } @else { "none" } }
-            td { @if route.spec().options.fence { "on" } @else { "off" } }
+            td data-label="audit" { @if let Some(audit) = &route.audit { (parts::state(&audit.state)) } @else { "none" } }
+            td data-label="fence" { @if route.spec().options.fence { "on" } @else { "off" } }
         }
     };
     let columns = ["Standby", "Readiness", "A failover now", "Audit", "Fence"];
     let rows = view.query.window("standbys", ROWS).of(standbys);
-    html! { section #readiness hidden[is_empty] { h2 { "Failover" } (table(view, &columns, &rows, html! {}, row)) } }
+    html! { section #readiness .cards hidden[is_empty] { h2 { "Failover" } (table(view, &columns, &rows, html! {}, row)) } }
 }
 
 pub fn summary(route: &Route) -> Markup {

@@ -72,7 +72,7 @@ pub fn page(
         (self::topics(view, topics))
         (self::groups(view, route, groups))
         // The checks ask both clusters, so they are loaded separately and less often.
-        section #switch data-include=(checks) { h2 { "Switch" } p .empty { a href=(checks) { "Check whether a switch would be safe" } } }
+        section #switch .cards data-include=(checks) { h2 { "Switch" } p .empty { a href=(checks) { "Check whether a switch would be safe" } } }
     };
     Page::live(name, content)
 }
@@ -106,23 +106,23 @@ fn topics(view: View<'_>, topics: &Part<Topic>) -> Markup {
                 @if topic.target_topic != topic.topic { small { "→ " (topic.target_topic) } }
             }
             td { (state(shown_state(&topic.state, is_switched))) }
-            td .number { (grouped(topic.partitions.into())) }
-            td .number { (parts::lag(topic.lag, topic.lag_records, &topic.lag_state)) }
+            td .number.detail { (grouped(topic.partitions.into())) }
+            td .number data-label="lag" { (parts::lag(topic.lag, topic.lag_records, &topic.lag_state)) }
             @if is_switched { td {} } @else { (parts::reason(topic.reason.as_ref(), &topic.pause_reason)) }
         }
     };
     let (columns, empty) =
         (["Topic", "State", "Partitions>", "Lag>", "Reason"], html! { "No topic was found so far." });
-    html! { section #topics { h2 { "Topics" } (table(view, &columns, topics, empty, row)) } }
+    html! { section #topics .cards { h2 { "Topics" } (table(view, &columns, topics, empty, row)) } }
 }
 
 fn groups(view: View<'_>, route: &Route, (groups, unread): &(Part<Group>, Option<String>)) -> Markup {
     let row = |group: &Group| {
         html! {
-            td .prose { (parts::text(&group.name)) }
+            td .prose.name { (parts::text(&group.name)) }
             td { (state(&group.state)) }
-            td .number { (grouped(u64::from(group.partitions).max(group.offsets.len() as u64))) }
-            td .number { (units::behind(group.age_seconds)) }
+            td .number.detail { (grouped(u64::from(group.partitions).max(group.offsets.len() as u64))) }
+            td .number data-label="age" { (units::behind(group.age_seconds)) }
             td .prose { (message(&group.trouble)) }
         }
     };
@@ -134,7 +134,7 @@ fn groups(view: View<'_>, route: &Route, (groups, unread): &(Part<Group>, Option
         (None, false) => html! { "No selected group reads a topic of the route." },
     };
     html! {
-        section #groups {
+        section #groups .cards {
             h2 { "Consumer groups" }
             @if let Some(why) = unread { p .notice { "This list can be incomplete or out of date: " (message(why)) } }
             (table(view, &["Group", "State", "Partitions>", "Age>", "Trouble"], groups, empty, row))

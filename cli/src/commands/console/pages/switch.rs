@@ -27,7 +27,7 @@ pub fn page(route: &Route, dry_run: &Result<AdvanceSwitchReply, String>) -> Page
     checks.sort_by_key(|check| check.result());
     let content = html! {
         (parts::heading(&[(&route.name, link("route", &[("route", &route.name)]))], "Switch", html! {}))
-        section #switch {
+        section #switch .cards {
             h2 { "Switch to " (route.target) }
             @if is_rolling { (rolling(route)) }
             p .notice.(tone) { (verdict) }

@@ -410,7 +410,10 @@ impl Group {
                 continue;
             }
             let Some(target) = view.counterpart(home, partition) else {
-                status.uncopied_topics.insert(partition.topic.clone());
+                // A consumer with a wildcard also reads the topics of a drill.
+                if common::ids::drill_in(partition.topic.as_str()).is_none() {
+                    status.uncopied_topics.insert(partition.topic.clone());
+                }
                 continue;
             };
             status.positions.push(Position {

@@ -9,7 +9,7 @@ use crate::table::queries::invariants;
 use crate::table::rows::{Session, State};
 use crate::table::stored::fingerprint;
 use crate::table::types::command::{Command, Envelope};
-use crate::table::types::event::Stamp;
+use crate::table::types::event::{EventKind, NewEvent, Stamp};
 use crate::table::types::outcome::{Effect, Outcome, Rejection};
 
 impl State {
@@ -92,6 +92,11 @@ impl State {
         match command {
             Command::BeginLeadership => {
                 self.controller_epoch = self.controller_epoch.next();
+                // A controller of the previous release would record none.
+                if self.has_newest_format() {
+                    let text = format!("a leader was elected; the controller epoch is {}", self.controller_epoch);
+                    self.events.record(stamp, NewEvent::new(EventKind::Session, text));
+                }
                 if bug::is(Bug::MovesOnElection) {
                     self.sessions.keys().for_each(|session| drop(self.partitions.vacate(*session)));
                 }

@@ -16,7 +16,7 @@ pub enum EventKind {
     Pause,
     /// A partition was assigned or released.
     Move,
-    /// A session started or ended.
+    /// A session started or ended, or a leader was elected.
     Session,
     /// A previous owner was stopped, or may still write.
     Fence,

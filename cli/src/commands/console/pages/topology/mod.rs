@@ -11,7 +11,7 @@ mod topology_test;
 
 use common::plural::counted;
 use maud::{Markup, html};
-use proto::v1::{Route, TopologyCluster};
+use proto::v1::{Problem, Route, TopologyCluster};
 
 use super::{View, parts};
 use crate::commands::console::request::query::link;
@@ -49,7 +49,10 @@ pub fn section(view: View<'_>, clusters: &[TopologyCluster], routes: &[&Route]) 
                     a href="./" { "Show all" }
                 }
             }
-            @if !routes.is_empty() { div .table { (picture(view, &graph)) } }
+            @if !routes.is_empty() {
+                div .table { (picture(view, &graph)) }
+                (list(view, &graph))
+            }
             @if graph.omitted > 0 {
                 p .hint { "Not drawn: " (counted(graph.omitted, "route")) ", none in a worse state. The table has all." }
             }
@@ -68,8 +71,27 @@ fn picture(view: View<'_>, graph: &Graph<'_>) -> Markup {
     }
 }
 
+/// It replaces the picture on a phone, where the table of routes stands for the arrows.
+fn list(view: View<'_>, graph: &Graph<'_>) -> Markup {
+    html! {
+        ul {
+            @for names in &graph.boxes {
+                @let shown = Vec::from_iter(names.iter().copied());
+                li {
+                    a href=(link("./", &[("cluster", shown[0])])) { (parts::text(&shown.join(" = "))) }
+                    @if outage(view, names).is_some() { " " (parts::state("unreachable")) }
+                }
+            }
+        }
+    }
+}
+
+fn outage<'a>(view: View<'a>, names: &Names<'_>) -> Option<&'a Problem> {
+    view.status.problems.iter().find(|problem| names.contains(problem.unreachable_cluster.as_str()))
+}
+
 fn draw_box(view: View<'_>, names: &Names<'_>, area: Area, width: i32) -> Markup {
-    let outage = view.status.problems.iter().find(|problem| names.contains(problem.unreachable_cluster.as_str()));
+    let outage = outage(view, names);
     let tone = outage.map_or("plain", |problem| parts::tone(problem.severity()));
     let names = Vec::from_iter(names.iter().copied());
     let name = parts::text(&names.join(" = "));
