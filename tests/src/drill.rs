@@ -70,8 +70,10 @@ impl<'a> Production<'a> {
     /// Checks that a drill names each permission that it lacks, and then grants exactly these.
     pub fn grant_what_a_drill_names(&self) {
         let refused = self.fleet.cli(&["drill", "r"]);
-        let prefixed = format!("--allow-principal User:{USER} --resource-pattern-type prefixed");
-        for (name, cluster) in ["west", "east"].into_iter().zip(self.clusters) {
+        let prefixed = format!(
+            "--command-config admin.properties --add --allow-principal User:{USER} --resource-pattern-type prefixed"
+        );
+        for cluster in self.clusters {
             let client = SocketClient::connect(cluster.bootstrap());
             for (flag, resource, prefix, operations) in [
                 ("--topic", Resource::Topic, PREFIX, &[Create, Read, Write, Delete, DescribeConfigs][..]),
@@ -80,7 +82,7 @@ impl<'a> Production<'a> {
                 ("--transactional-id", Resource::TransactionalId, PREFIX, &[Write]),
             ] {
                 let named = String::from_iter(operations.iter().map(|operation| format!(" --operation {operation:?}")));
-                refused.expect(4, &[&format!("cluster {name}: `{prefixed} {flag} {prefix}{named}`")]);
+                refused.expect(4, &[&format!("{} {prefixed} {flag} {prefix}{named}\n", cluster.sasl_bootstrap())]);
                 client.allow(USER, operations, resource, &[&format!("{prefix}*")]);
             }
         }

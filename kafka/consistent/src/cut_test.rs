@@ -253,7 +253,10 @@ impl Run {
         let part = missing[choice % missing.len()];
         if part == logs && self.kafka.logs.len() > logs {
             // The route gets the new partitions some time later.
-            return if choice % 3 == 0 { self.restart(0) } else { () };
+            if choice.is_multiple_of(3) {
+                self.restart(0);
+            }
+            return;
         }
         if part < logs && self.kafka.without_leader.remove(&part) {
             return;

@@ -167,7 +167,7 @@ fn a_failover_completes_whole_transactions_and_the_others_are_recovered() {
 
     bank.0.end_transaction_version_2(open, true);
     sites.proxy(Side::West).set_down(false);
-    sites.fleet.workers.iter_mut().for_each(|worker| _ = worker.start());
+    sites.fleet.workers.iter_mut().for_each(|worker| worker.start());
     let bank = Bank(SocketClient::connect(east.bootstrap()));
     bank.transfer("at-east");
     bank.process("read-at-east", DEBITS);

@@ -1,6 +1,7 @@
 //! Removes the routes, topics and groups of a drill. It finds them by the drill's name, so it needs no record of them.
 
 use std::collections::BTreeSet;
+use std::mem;
 
 use common::ids::{JOURNAL_PREFIX, TopicName, drill_in};
 use kafka_core::error::{Error, ErrorKind};
@@ -56,7 +57,19 @@ pub async fn remove(fleet: &Fleet, plan: &Plan, drill: &str) -> Result<(), Failu
     let mut result = Ok(());
     for site in plan.both_sites() {
         let what = format!("deleting the topics and groups at cluster {}", site.config.name);
-        let is_clean = async || Ok((!site.request(|| delete_at(site, drill))?).then_some(()));
+        let mut has_told = false;
+        let is_clean = async || match site.request(|| Ok(delete_at(site, drill)))? {
+            Ok(has_deleted) => Ok((!has_deleted).then_some(())),
+            // Not every broker knows of a deletion at once.
+            Err(error) if error.kind == ErrorKind::UnknownTopic => Ok(None),
+            Err(error) if error.is_retryable() => {
+                if !mem::replace(&mut has_told, true) {
+                    output::note(format!("waiting for cluster {}: {error}", site.config.name));
+                }
+                Ok(None)
+            }
+            Err(error) => Err(Failure::failed(format!("{what}: {error}"))),
+        };
         result = result.and(until(&what, is_clean).await);
     }
     result
@@ -75,20 +88,14 @@ async fn remove_route(fleet: &Fleet, name: &str) -> Result<(), Failure> {
     }
 }
 
-/// Returns whether the cluster may still have something.
+/// Returns whether there was anything.
 fn delete_at(site: &Site, drill: &str) -> Result<bool, Error> {
-    let delete = || {
-        let Contents { mut topics, mut groups } = Contents::of(site)?;
-        topics.retain(|topic| drill_in(topic.as_str()) == Some(drill));
-        groups.retain(|group| drill_in(group) == Some(drill));
-        groups.iter().try_for_each(|group| site.admin.delete_group(group))?;
-        topics.iter().try_for_each(|topic| site.admin.delete_topic(topic))?;
-        Ok::<_, Error>(!topics.is_empty() || !groups.is_empty())
-    };
-    match delete() {
-        Err(error) if error.is_retryable() || error.kind == ErrorKind::UnknownTopic => Ok(true),
-        result => result,
-    }
+    let Contents { mut topics, mut groups } = Contents::of(site)?;
+    topics.retain(|topic| drill_in(topic.as_str()) == Some(drill));
+    groups.retain(|group| drill_in(group) == Some(drill));
+    groups.iter().try_for_each(|group| site.admin.delete_group(group))?;
+    topics.iter().try_for_each(|topic| site.admin.delete_topic(topic))?;
+    Ok(!topics.is_empty() || !groups.is_empty())
 }
 
 /// What drills have created at one cluster.

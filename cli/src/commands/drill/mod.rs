@@ -41,14 +41,14 @@ const DURATION_MAX: Duration = Duration::from_hours(1);
 /// Rehearse a failover beside production, and report what was lost or repeated
 #[derive(clap::Args)]
 #[command(after_help = "\
-It creates scratch topics, a group and a route with the clusters, workers and options of ROUTE, and writes plain and \
-transactional records. It moves a partition, repeats what follows the crash of a worker, fails over with uncopied records, \
-writes at the standby, recovers and fails back. Then it compares both clusters, and deletes what it has created. After a \
-crash, the next drill does that.\n\n\
+It takes about a minute. It creates scratch topics, a group and a route with the clusters, workers and options of ROUTE, and \
+writes plain and transactional records. It moves a partition, repeats what follows the crash of a worker, fails over with \
+uncopied records, writes at the standby, recovers and fails back. Then it compares both clusters, and deletes what it has \
+created, whose names contain replisome-drill-. After a crash, the next drill does that.\n\n\
 This machine must reach both clusters, and have the files and variables that their properties refer to. The drill names the \
 permissions that it lacks before it starts.\n\n\
-The exit code is 0 if it has passed, 1 if it has failed or is incomplete, 4 if it cannot start, as without \
-permissions, and 7 if a step takes more than 90s.")]
+The exit code is 0 if it has passed, 1 if it has failed or is incomplete, and 7 if a step takes more than 90s. With any \
+other code, it has not started.")]
 pub struct DrillCommand {
     /// Name of the route to rehearse; it is not changed
     #[arg(value_name = "ROUTE")]
@@ -81,7 +81,7 @@ impl DrillCommand {
             let ending = match Scratch::create(&fleet, &plan, has_transactions).await {
                 Ok(scratch) => {
                     let script = script::run(&fleet, &plan, &scratch, self.duration, &mut measured);
-                    let interrupted = |signal| Err(Failure::failed(format!("{signal}: the drill is interrupted")));
+                    let interrupted = |signal| Err(Failure::failed(format!("it has received {signal}")));
                     unless_signal(script, &mut signals).await.unwrap_or_else(interrupted)
                 }
                 Err(failure) => Err(failure),
@@ -108,7 +108,7 @@ async fn clean_up(fleet: &Fleet, plan: &Plan) -> Result<(), Failure> {
     // Only a signal after the note may stop it. The runtime delivers earlier ones meanwhile.
     sleep(Duration::from_millis(50)).await;
     let mut signals = Signals::listen()?;
-    output::note("deleting the scratch routes, topics and groups");
+    output::note("deleting the scratch routes, topics and groups; Ctrl-C now leaves that to the next drill");
     let removed = unless_signal(cleanup::remove(fleet, plan, &plan.name), &mut signals).await;
-    removed.unwrap_or_else(|signal| Err(Failure::failed(signal)))
+    removed.unwrap_or_else(|signal| Err(Failure::failed(format!("{signal} has stopped the cleanup"))))
 }

@@ -3,6 +3,7 @@
 use common::command;
 use common::ids::{DRILL_PREFIX, Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
+use common::shell::Command;
 use kafka_core::client::admin::NewTopic;
 use kafka_core::error::{Error, ErrorKind};
 use kafka_core::properties::principal;
@@ -25,7 +26,7 @@ pub fn check(plan: &Plan) -> Result<bool, Failure> {
     }
     if !grants.is_empty() {
         let text =
-            "the drill lacks permissions, so it has not started; grant them with `kafka-acls --add` and these flags:";
+            "the drill lacks permissions, so it has not started; grant them with the properties of an administrator:";
         return Err(Failure::conflict(text).with_lines(grants));
     }
     Ok(has_transactions)
@@ -68,7 +69,7 @@ impl Lacking<'_> {
         }
 
         if plan.route.spec().options.keeps_offsets() && is_denied(admin.check_markers())? {
-            self.add_flags("--cluster --operation Alter");
+            self.push(&self.grant().and("--cluster --operation Alter"));
         }
         match ApplicationProducer::transactional(&self.site.config, &plan.name) {
             Ok(_) => {}
@@ -83,16 +84,20 @@ impl Lacking<'_> {
 
     fn add(&mut self, resource: &str, prefix: &str, operations: &[&str]) {
         if !operations.is_empty() {
-            let operations = operations.join(" --operation ");
-            self.add_flags(&format!("--resource-pattern-type prefixed {resource} {prefix} --operation {operations}"));
+            let grant = self.grant().and("--resource-pattern-type prefixed").with(resource, [prefix]);
+            self.push(&grant.with("--operation", operations));
         }
     }
 
-    fn add_flags(&mut self, flags: &str) {
-        let config = &self.site.config;
-        let name = principal(&config.properties).unwrap_or_else(|| "User:NAME".to_owned());
-        let principal = command!("--allow-principal {}", name).line();
-        self.grants.push(format!("cluster {}: `{principal} {flags}`", config.name));
+    fn grant(&self) -> Command {
+        let properties = &self.site.config.properties;
+        let address = properties.0.get("bootstrap.servers").map_or("HOST:PORT", String::as_str);
+        command!("kafka-acls --bootstrap-server {} --command-config admin.properties --add", address)
+            .with("--allow-principal", [principal(properties).unwrap_or_else(|| "User:NAME".to_owned())])
+    }
+
+    fn push(&mut self, grant: &Command) {
+        self.grants.push(format!("at cluster {}: {grant}", self.site.config.name));
     }
 }
 

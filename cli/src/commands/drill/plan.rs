@@ -45,10 +45,17 @@ impl Plan {
             let upgrade = command!("replisome controller upgrade-format");
             return Err(Failure::conflict(format!("a drill needs the new data format; first run {upgrade}")));
         }
-        if route.switched || route.is_leaving() || route.is_temporary() {
+        if route.switched {
+            let routes = client::lasting_routes(fleet).await?;
+            let reverse =
+                routes.iter().find(|other| other.way_back_of == route.name || other.name == route.way_back_of);
+            let drill = command!("replisome drill {}", reverse.map_or("ROUTE", |reverse| &reverse.name));
             return Err(Failure::conflict(format!(
-                "route {name} is switched, temporary or being removed; name one that copies: see `replisome route list`"
+                "route {name} is switched; rehearse the route that copies now: {drill}"
             )));
+        }
+        if route.is_leaving() || route.is_temporary() {
+            return Err(Failure::conflict(format!("route {name} is about to end; name another one")));
         }
         let status = client::status(fleet).await?;
         // The operator may stop the controllers that were given.

@@ -3,15 +3,17 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use common::ids::TopicPartition;
+use common::command;
+use common::ids::{DRILL_PREFIX, TopicPartition};
 use common::plural::counted;
+use common::states::ReadinessState;
 use proto::v1::Route;
 use serde::Serialize;
 
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Column, Row};
 use crate::output::readiness::{self, ReadinessFields};
-use crate::output::{grouped, units};
+use crate::output::{grouped, prose, units};
 use crate::trial::arrivals::Silences;
 use crate::trial::audit::{Audit, Compared};
 use crate::trial::claims::{Claim, Owners, PAUSE, every_record_arrived, moved, no_record_repeats, total};
@@ -82,6 +84,8 @@ pub struct Report {
     #[serde(skip)]
     readiness_text: String,
     #[serde(skip)]
+    is_unready: bool,
+    #[serde(skip)]
     failure: Option<Failure>,
 }
 
@@ -137,7 +141,7 @@ impl Report {
         };
         let is_cleaned_up = left.is_none();
         let left = left
-            .map(|why| format!("scratch routes, topics or groups may be left, which the next drill deletes: {why}"));
+            .map(|why| format!("{why}; delete the routes, topics and groups with {DRILL_PREFIX} in their names, or let the next drill do it"));
         let failure = match failure {
             Some(failure) => Some(failure.with_lines(left)),
             None => left.map(Failure::failed),
@@ -166,7 +170,13 @@ impl Report {
             rpo_seconds: current.and_then(|route| route.rpo_seconds),
             readiness: current.and_then(|route| route.readiness.as_ref()).map(ReadinessFields::from),
             not_rehearsed: measured.not_rehearsed.clone(),
-            readiness_text: current.and_then(readiness::summary).unwrap_or_else(|| "readiness unknown".to_owned()),
+            readiness_text: match current {
+                Some(route) if route.switched => "switched during the drill".to_owned(),
+                _ => current.and_then(readiness::summary).unwrap_or_else(|| "readiness unknown".to_owned()),
+            },
+            is_unready: current
+                .and_then(|route| route.readiness.as_ref())
+                .is_some_and(|readiness| readiness.is_standby() && readiness.state() == ReadinessState::NotReady),
             failure,
         }
     }
@@ -183,8 +193,10 @@ impl Report {
                 [counts.written, counts.lost, counts.repeated, counts.recovered].map(grouped);
             format!("{written} written, {lost} lost, {repeated} repeated; {recovered} stranded and recovered")
         });
-        let group =
-            self.group.map(|group| format!("{} skipped, {} repeated", grouped(group.skipped), grouped(group.repeated)));
+        let group = self.group.map(|GroupCounts { skipped, repeated }| {
+            let why = if repeated > 0 { ", as is usual after a failover" } else { "" };
+            format!("{} skipped, {} read again{why}", grouped(skipped), grouped(repeated))
+        });
         let latency =
             self.latency_ms.as_ref().map(|Latency { median, p99 }| format!("{median} ms median, {p99} ms p99"));
         let rpo = self.rpo_seconds.map_or("unknown".to_owned(), |seconds| time(Some(seconds)));
@@ -207,9 +219,13 @@ impl Report {
             Some(rows) => format!("\n{}\n", print::table(rows, 0)),
         };
         let claims = Vec::from_iter(self.claims.iter().map(Claim::line)).join("\n");
-        format!(
-            "{result}: drill of route {route}, from cluster {source} to cluster {target}\n\n{page}{partitions}\n{claims}"
-        )
+        let mut verdict = format!("{result}: drill of route {route}, from cluster {source} to cluster {target}");
+        if self.is_unready {
+            let dry_run = command!("replisome route failover {} --dry-run", route);
+            let warning = format!("warning: the route itself is not ready for a failover; to see why: {dry_run}");
+            verdict += &format!("\n{}", prose::wrap(&warning, "", prose::terminal_width()));
+        }
+        format!("{verdict}\n\n{page}{partitions}\n{claims}")
     }
 }
 

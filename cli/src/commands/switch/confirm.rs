@@ -1,6 +1,7 @@
 //! Warns of a failover whose source responds. On a terminal, it asks first. A script is neither asked nor delayed, and
 //! gets the warning with the checks of the leader.
 
+use common::command;
 use common::states::CheckResult;
 use futures_util::future::join_all;
 use model::condition::Code;
@@ -50,10 +51,11 @@ fn warn(selected: &mut Selected) {
     output::note(format!(
         "warning: cluster {source} responds, but a failover treats it as lost: route {} stops at once, so further records at \
          {source} are stranded, and route {} copies what is written at {} to the consumers at {source}; only another \
-         switch takes that back, so rehearse with `replisome drill`",
+         switch takes that back, so rehearse with {}",
         route.name,
         plan.reverse_route,
         route.target,
+        command!("replisome drill {}", route.name),
         source = route.source
     ));
 }

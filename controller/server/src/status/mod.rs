@@ -36,8 +36,7 @@ use outages::{CopyingRoutes, Outages};
 use quotas::{Quotas, rate_limit_conditions};
 use stalls::Stall;
 
-const NOTE_ON_DRILL: &str =
-    "a drill runs, or has crashed; it or the next one deletes its routes, which only `replisome route list` shows";
+const NOTE_ON_DRILL: &str = "the scratch routes of a drill are left out here; it deletes them when it ends, and after a crash the next drill does";
 
 /// What the leader knows without a request. The page, the metrics and the history are made from it.
 #[derive(Default)]

@@ -207,17 +207,16 @@ impl<C: BatchClient> Gate<C> {
         self.members.iter_mut().zip(copied).for_each(|(member, copied)| member.copied = copied);
         let has_all = !self.members.is_empty() && self.members.iter().all(|member| member.copied.is_some());
         match self.phase {
-            Phase::Waiting { until } if now.instant >= until && self.beginnings().is_some() => {
-                if self.is_answer_wanted.is_none() {
-                    self.enter(Phase::Starting(None));
-                    self.query = Some(Query(Request::Journal(self.journal.clone())));
-                }
-            }
-            Phase::Waiting { until } if now.instant >= until => {
+            Phase::Waiting { until } if now.instant < until => {}
+            Phase::Waiting { .. } if self.beginnings().is_none() => {
                 let is_late = |member: &Member| member.copied.is_none() || member.fetch.is_none();
                 if let Some(index) = self.members.iter().position(is_late) {
                     self.stall(&format!("{} does not copy", self.partitions[index]));
                 }
+            }
+            Phase::Waiting { .. } if self.is_answer_wanted.is_none() => {
+                self.enter(Phase::Starting(None));
+                self.query = Some(Query(Request::Journal(self.journal.clone())));
             }
             Phase::Holding(_) if has_all => self.hold(),
             Phase::Holding(_) => self.restart("a partition has stopped"),
