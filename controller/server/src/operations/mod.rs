@@ -4,6 +4,7 @@
 //! The table itself refuses what it can decide alone: see `table/commands` in `controller/model`.
 
 pub(crate) mod audits;
+mod batch_headers;
 pub(crate) mod clusters;
 pub(crate) mod controllers;
 pub(crate) mod fence;

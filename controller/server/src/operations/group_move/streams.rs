@@ -19,7 +19,7 @@ use model::table::State;
 use super::Mover;
 use super::outcome::GroupOutcome;
 use crate::base::Server;
-use crate::operations::switch::checks::batch_headers::{self, READ_TIMEOUT};
+use crate::operations::batch_headers::{self, READ_TIMEOUT};
 
 /// How many partitions of one application are read. Each can return a batch of a megabyte.
 const SAMPLES_MAX: usize = 4;

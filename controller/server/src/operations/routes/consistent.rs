@@ -19,7 +19,7 @@ use model::condition::{Code, Condition};
 use model::table::State;
 
 use crate::base::Server;
-use crate::operations::switch::checks::batch_headers;
+use crate::operations::batch_headers;
 
 /// A plan reads the last batch of the first partition of so many topics.
 const SAMPLES_MAX: usize = 100;

@@ -1,6 +1,5 @@
 //! Runs the leader's checks for a switch, and adds those that belong to single steps of it.
 
-pub(crate) mod batch_headers;
 pub(crate) mod producer_ids;
 pub(crate) mod source_writes;
 

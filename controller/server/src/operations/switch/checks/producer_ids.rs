@@ -17,8 +17,8 @@ use leader::base::lookup;
 use leader::clusters::ClusterAccess;
 use model::condition::{Code, Condition};
 
-use super::batch_headers::{self, READ_TIMEOUT};
 use crate::base::Server;
+use crate::operations::batch_headers::{self, READ_TIMEOUT};
 
 /// How many partitions are read. Each can return a batch of a megabyte.
 const SAMPLES_MAX: usize = 32;

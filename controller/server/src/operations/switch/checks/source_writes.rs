@@ -20,8 +20,8 @@ use leader::clusters::probes::TIMEOUT;
 use model::condition::{Code, Condition};
 use model::switch::SourceWrites;
 
-use super::batch_headers::{self, READ_TIMEOUT};
 use crate::base::Server;
+use crate::operations::batch_headers::{self, READ_TIMEOUT};
 
 /// For a dry run. `None` if nothing was written.
 pub async fn check(
