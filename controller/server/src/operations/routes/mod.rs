@@ -20,8 +20,10 @@ mod update;
 
 use common::ids::RouteName;
 use leader::base::errors::RequestError;
+use leader::base::lookup;
 use leader::routes::{schemas, stranded};
-use model::table::Command;
+use model::switch::request;
+use model::table::{Command, State};
 use proto::v1;
 
 use crate::base::{Server, parse};
@@ -62,6 +64,11 @@ pub async fn resume(server: &Server, request: v1::ResumeRouteRequest) -> Result<
     let route: RouteName = parse::name(&request.name)?;
     let resumed = route.clone();
     server.read_table(move |leading| conflicts::check_resumed_route(&leading.handle.state(), &resumed)).await??;
-    super::switch::check_resumable(&server.leading().await?.handle.state(), &route)?;
+    check_resumable(&server.leading().await?.handle.state(), &route)?;
     server.change(parse::context(request.context)?, Command::ResumeRoute { route }, Vec::new()).await
+}
+
+/// See `request::check_resumable`.
+pub fn check_resumable(state: &State, route: &RouteName) -> Result<(), RequestError> {
+    request::check_resumable(route, lookup::route(state, route)?).map_err(RequestError::Conflict)
 }

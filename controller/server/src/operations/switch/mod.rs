@@ -97,11 +97,6 @@ async fn validity(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Resu
     })
 }
 
-/// See `request::check_resumable`.
-pub fn check_resumable(state: &State, route: &RouteName) -> Result<(), RequestError> {
-    request::check_resumable(route, lookup::route(state, route)?).map_err(RequestError::Conflict)
-}
-
 fn final_state(plan: &SwitchPlan) -> SwitchState {
     if plan.starts_rolling() { SwitchState::Rolling } else { SwitchState::Done }
 }
@@ -180,7 +175,7 @@ pub async fn cancel(
     for run in &runs {
         locks.push(run.work.lock().await);
     }
-    check_resumable(&leading.handle.state(), &route)?;
+    super::routes::check_resumable(&leading.handle.state(), &route)?;
     let mut reply = server
         .change(context, Command::CancelSwitch { route: route.clone(), topics: topics.clone() }, Vec::new())
         .await?;
