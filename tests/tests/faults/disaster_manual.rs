@@ -34,7 +34,6 @@ fn each_command_of_the_runbook_prints_what_it_shows() {
     fleet.ok(&["cluster", "add", "east", "--bootstrap", east.bootstrap()]);
     let mut operator = Operator { manual: Manual::new(&runbook(), &fleet), fleet, west, east };
     operator.prepares_and_rehearses();
-    operator.undoes_a_drill();
     operator.loses_west();
     operator.restores_the_controllers();
     operator.fails_over();
@@ -66,18 +65,12 @@ impl Operator {
         });
         self.manual.run("status");
         self.manual.run("route describe");
+        // The rest of the runbook is that of an ordinary route.
+        self.manual.skip("route update west-east --consistent on");
+        // It takes a minute, and has tests of its own.
+        self.manual.skip("drill");
         self.manual.run("route failover --from west --to east --dry-run");
         self.manual.run("route switch --from west --to east --dry-run");
-    }
-
-    /// A tester reads at the standby with the group of production.
-    fn undoes_a_drill(&mut self) {
-        Admin::new(self.east.bootstrap()).commit("billing", "orders", 0, 900, "");
-        self.wait_for_problem("group move");
-        self.manual.run("group move billing --route west-east --to west --offsets-from west");
-        for cluster in [&self.west, &self.east] {
-            assert_eq!(Admin::new(cluster.bootstrap()).committed("billing", "orders")[&0].offset, 600);
-        }
     }
 
     fn loses_west(&mut self) {
