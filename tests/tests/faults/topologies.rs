@@ -48,6 +48,19 @@ impl Sites {
         self.add(route, &format!("--include {pattern}")).expect(0, &[]);
         self.ok(&format!("route wait {route}"));
     }
+
+    /// Creates a topic at the source of a reverse route such as `ab-back`, whose patterns also match topics of others. So
+    /// the topic waits until it is added. Afterwards, the route has also seen each earlier topic.
+    #[track_caller]
+    fn create_and_admit(&self, route: &str, topic: &str) {
+        let (target, source) = (&route[..1], &route[1..2]);
+        create(source, topic);
+        self.0.wait_for_topic(route, topic, "waiting", Some("not-admitted"));
+        self.ok(&format!("topic add --route {route} {topic}"));
+        wait::until_true(topic, TIMEOUT, || !topics(target, topic).is_empty() && count(target, topic) == 10);
+        let rows = self.0.json(&["topic", "list", route]);
+        assert!(!rows.to_string().contains("not-admitted"), "the route asks about a topic of others: {rows:#}");
+    }
 }
 
 fn bootstrap(cluster: &str) -> &'static str {
@@ -62,12 +75,6 @@ fn bootstrap(cluster: &str) -> &'static str {
 fn create(cluster: &str, topic: &str) {
     Admin::new(bootstrap(cluster)).create_topic(topic, 1, &[]);
     write(cluster, topic, 10);
-}
-
-/// Afterwards, the route to `target` has also seen each earlier topic.
-fn create_and_wait_for_copy(source: &str, topic: &str, target: &str) {
-    create(source, topic);
-    wait::until_true(topic, TIMEOUT, || !topics(target, topic).is_empty() && count(target, topic) == 10);
 }
 
 fn topics(cluster: &str, prefix: &str) -> Vec<String> {
@@ -119,22 +126,23 @@ fn a_reverse_route_creates_no_topic_of_another_region() {
     create("b", "apart-b");
     let sites = Sites::start(1);
     sites.copy("ac", "apart-.*");
-    sites.copy("bc", "apart-.*");
+    // Only cluster c has an authorizer, so its topics would wait before their copies at b.
+    sites.copy("bc", "apart-.* --acls off");
     sites.ok("route switch bc");
     create("a", "apart-later");
-    create("c", "apart-c");
     sites.ok("route wait ac");
+    sites.create_and_admit("bc-back", "apart-c");
     sites.ok("route wait bc-back");
     assert_eq!(topics("b", "apart-"), ["apart-b", "apart-c"]);
 
     sites.remove("bc");
     create("a", "apart-last");
     sites.0.wait_for_topic("ac", "apart-last", "replicating", None);
-    create_and_wait_for_copy("c", "apart-d", "b");
+    sites.create_and_admit("bc-back", "apart-d");
     assert_eq!(topics("b", "apart-"), ["apart-b", "apart-c", "apart-d"]);
 
     sites.remove("ac");
-    create_and_wait_for_copy("c", "apart-e", "b");
+    sites.create_and_admit("bc-back", "apart-e");
     assert_eq!(topics("b", "apart-"), ["apart-b", "apart-c", "apart-d", "apart-e"]);
 }
 
@@ -156,7 +164,7 @@ fn a_reverse_route_leaves_the_own_topics_of_the_target_alone() {
     sites.0.kill_controllers();
     sites.0.start_controllers();
     sites.ok("topic add --route ab-back tenant-wanted");
-    create_and_wait_for_copy("b", "tenant-new", "a");
+    sites.create_and_admit("ab-back", "tenant-new");
     sites.ok("route wait ab-back");
     assert_eq!(topics("a", "tenant-"), ["tenant-app", "tenant-early", "tenant-new", "tenant-wanted"]);
     assert_eq!(count("a", "tenant-wanted"), 10);
@@ -169,7 +177,7 @@ fn a_reverse_route_leaves_the_own_topics_of_the_target_alone() {
     sites.ok("route wait ab");
     sites.run("route switch ab --now").expect(0, &["topic add --route ab-back tenant-second"]);
     sites.remove("ab");
-    create_and_wait_for_copy("b", "tenant-newer", "a");
+    sites.create_and_admit("ab-back", "tenant-newer");
     assert_eq!(topics("a", "tenant-"), ["tenant-app", "tenant-early", "tenant-new", "tenant-newer", "tenant-wanted"]);
 }
 
