@@ -137,7 +137,7 @@ fn only_a_filter_that_drops_all_records_of_a_topic_is_a_finding() {
     updated.expect(0, &["drops all 2,001 records of topic filter-all-rare"]);
     rare.write(&["eu"], 100);
     wait_for_counts(&fleet, route, 1, 2_305);
-    let switched = fleet.json(&["route", "switch", route]);
+    let switched = fleet.json(&["route", "switch", route, "--accept", DROPS_ALL]);
     let checks = switched["checks"].as_array().expect("a list");
     let check = checks.iter().find(|check| check["code"] == DROPS_ALL).map(Value::to_string);
     assert!(check.is_some_and(|check| check.contains(rare.name) && !check.contains(quoted.name)), "{switched:#}");

@@ -57,7 +57,8 @@ fn copy_everywhere(topic: &str, clusters: &Clusters<'_>, routes: &[&str]) -> Fle
     admins.iter().for_each(|admin| admin.create_topic(topic, PARTITIONS, &[]));
     let mut fleet = start_fleet(clusters, 2);
     for route in routes {
-        fleet.ok(&add(route, topic, "header"));
+        // Not all clusters have an authorizer.
+        fleet.ok(&[&add(route, topic, "header")[..], &["--acls", "off"]].concat());
     }
     let per_round = records / KILLS;
     let wait_for = |count: usize| {

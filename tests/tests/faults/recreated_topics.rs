@@ -64,7 +64,7 @@ fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_ol
     assert!(checks.contains(local) && checks.contains("--to-offset 100"), "{checks}");
     target.commit(local, narrow, 0, 100, "");
     wait::until_true("the remedy ends the note", TIMEOUT, || !is_noted());
-    eprintln!("{}", fleet.ok(&["route", "switch", "reborn"]));
+    eprintln!("{}", fleet.ok(&["route", "switch", "reborn", "--accept", "target-wider"]));
     fleet.wait_for_topic("reborn-back", "reborn-healthy", "replicating", None);
     fleet.wait_for_topic("reborn-back", empty, "replicating", None);
     assert_eq!(source.partitions(deleted), 0, "the reverse route must not create it again");

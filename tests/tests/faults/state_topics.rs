@@ -44,6 +44,8 @@ fn a_route_and_its_reverse_leave_the_state_of_both_clusters_alone_until_it_is_na
     fleet.ok(&["route", "switch", "tools-back"]);
 
     fleet.ok(&["topic", "add", "--route", "tools", connect]);
+    fleet.wait_for_topic("tools", connect, "waiting", Some("not-admitted"));
+    fleet.ok(&["topic", "resume", "--route", "tools", connect, "--continue"]);
     fleet.ok(&["route", "wait", "tools"]);
     assert_eq!([registry, connect].map(counts), [[1, 2], [1, 3]]);
     wait::until_true("a foreign state is named", TIMEOUT, || mixes("tools"));

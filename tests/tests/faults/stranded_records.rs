@@ -313,7 +313,8 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     sites.west.set_down(false);
     sites.fleet.worker("w1").start();
     let fleet = &sites.fleet;
-    fleet.ok(&["route", "wait", "r-back"]);
+    // The copies of the table wait for its recovery.
+    fleet.wait_until_caught_up(east(), &[blocked, plain]);
 
     let named = ["open transaction at offset 15 of producer", "2 hours old", "kafka-transactions"];
     wait::until_true("status tells", TIMEOUT, || sites.problems().contains("18 stranded records: 8 in topic"));
@@ -336,6 +337,7 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     producer.commit();
     assert_eq!(sites.count(), 5);
     assert_eq!(fleet.json(RECOVER)["recovered_records"], 5);
+    fleet.ok(&["route", "wait", "r-back"]);
     each(&topics, |topic| assert_each_once(topic, topic));
     let assert_verified = |route| {
         let report = fleet.json(&["verify", "--route", route]);

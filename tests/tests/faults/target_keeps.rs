@@ -81,6 +81,8 @@ fn set_values_stay_and_are_reported(fleet: &mut Fleet, east: &str) {
         assert_eq!(topics_with(&plan, "code", code), BTreeSet::from([topic]), "{plan:#}");
     }
     fleet.cli(&words(&format!("route add {route}"))).expect(0, &["chosen-short loses records"]);
+    fleet.wait_for_topic("chosen", in_use, "waiting", Some("not-admitted"));
+    fleet.ok(&words("topic resume --route chosen chosen-in-use --continue"));
     fleet.wait_until_caught_up(west(), &topics);
     wait_for_problems(fleet, "chosen", &expected);
     wait::until_true("retention has deleted the copies", TIMEOUT, || target.offsets(short, 0, false).0 == 50);

@@ -99,7 +99,8 @@ fn connectors_are_replaced_from_their_json_and_from_a_resource_of_strimzi() {
             "apiVersion: kafka.strimzi.io/v1beta2\nkind: KafkaMirrorMaker2\nspec:\n  connectCluster: east\n  clusters:\n  \
              - {{alias: west, bootstrapServers: '{source}'}}\n  - {{alias: east, bootstrapServers: '{target}'}}\n  mirrors:\n  \
              - {{sourceCluster: west, targetCluster: east, topicsPattern: {topic}, groupsPattern: {group}, \
-             sourceConnector: {{}}, checkpointConnector: {{config: {{sync.group.offsets.enabled: true}}}}}}\n"
+             sourceConnector: {{config: {{sync.topic.acls.enabled: false}}}}, \
+             checkpointConnector: {{config: {{sync.group.offsets.enabled: true}}}}}}\n"
         ),
     );
     let [of_records, of_groups, worker, resource] =

@@ -157,7 +157,7 @@ fn a_failover_warns_of_wrong_state_and_a_new_application_id_repairs_it() {
     assert!(count > 300, "{count}: the old state counts records again");
 
     let back = "streams-lost-back";
-    fleet.ok(&["route", "update", back, "--groups", NEW_ID]);
+    fleet.ok(&["route", "update", back, "--groups", NAME, "--groups", NEW_ID]);
     assert_eq!(application.count(east, NEW_ID, "fourth"), 400);
     west.start_again();
     fleet.ok(&["route", "wait", back, "--timeout", "2m"]);

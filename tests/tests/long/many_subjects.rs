@@ -27,7 +27,7 @@ fn three_hundred_subjects_switch_with_default_settings_within_a_quota() {
     }
     for verb in ["plan", "add"] {
         let route = ["route", verb, name, "--source", "west", "--target", "east", "--include", name];
-        fleet.ok(&[&route[..], &["--timeout", "10s", "--schemas", "copy", "--subjects", "shop.*"]].concat());
+        fleet.ok(&[&route[..], &["--schemas", "copy", "--subjects", "shop.*"]].concat());
     }
     Replisome::start(["route", "switch", name, "--wait", "10m", "--controllers", &fleet.addresses()[0]])
         .wait_for_code(0, DEADLINE);

@@ -182,7 +182,9 @@ impl Team {
         let started = Instant::now();
         self.stop();
         if self.client.is_none() {
-            eprint!("{}", sites.move_group(&self.name, side).stdout);
+            // Some groups move while both clusters have producers. The test counts what each of them repeats.
+            let moved = sites.ok(&format!("group move {} --route r --to {side} --accept repeated-records", self.name));
+            eprint!("{}", moved.stdout);
         }
         self.run_at(sites, side);
         self.move_max = self.move_max.max(started.elapsed());

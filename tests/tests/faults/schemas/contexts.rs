@@ -93,7 +93,7 @@ fn dead_letters_that_consumers_cannot_decode_in_a_context_stop_the_switch() {
     assert_eq!(east.registry.in_context(".west").schema_as_consumer(subject, id), Err(40403));
     fleet.cli(&["verify", "--route", topic]).expect(1, &[]);
     wait::until_true("status has the problem", TIMEOUT, || has_problem(fleet, "wrong-schema-ids"));
-    fleet.cli(&["route", "switch", topic]).expect(4, &["the subject of another one", "--accept schema-"]);
+    fleet.cli(&["route", "switch", topic]).expect(4, &["the subject of another one", "--accept wrong-schema-ids"]);
 }
 
 /// Writes a record whose schema is in a context. The default context has another schema under the same id.

@@ -163,7 +163,7 @@ fn a_rolling_switch_that_has_begun_with_check_can_get_copy() {
     assert_eq!(setup.evolve(west, "First"), east.registry.register(subject, &avro("First")));
     setup.add_route("check", &[]);
     setup.wait_until_copied();
-    run(&setup, "route switch ROUTE --rolling --yes").expect(0, &[]);
+    run(&setup, "route switch ROUTE --rolling --accept two-registries").expect(0, &[]);
     let id = setup.evolve(east, "Gift");
     west.wait_for_records(topic, 20);
     run(&setup, "route update ROUTE-back --schemas copy").expect(0, &[]);
