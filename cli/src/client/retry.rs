@@ -93,6 +93,11 @@ impl Client {
     pub async fn read<R>(&self, call: impl AsyncFn(Admin) -> Result<Response<R>, Status>) -> Result<R, Failure> {
         self.ask(call).await.map_err(|lost| match lost {
             NoAnswer::Rejected(failure) => failure,
+            NoAnswer::Nobody(search) if search.somebody_is_silent() && !search.somebody_answered() => {
+                let remedy = "check that controller's log, or use --timeout to wait longer".to_owned();
+                Failure::new(Exit::NoController, format!("the request got no result within {:?}:", self.timeout))
+                    .with_lines(search.report().chain([remedy]))
+            }
             NoAnswer::Nobody(search) => self.nobody(&search),
         })
     }

@@ -231,3 +231,11 @@ async fn a_working_leader_may_exceed_the_timeout_only_with_a_response_timeout() 
     let (timed_out, completed) = tokio::join!(change(&strict), change(&extended));
     assert_eq!((timed_out.exit, completed.exit), (Exit::Unknown, Exit::Conflict));
 }
+
+#[tokio::test]
+async fn a_slow_leader_is_not_called_unreachable() {
+    let leader = Fake::slow(Duration::from_secs(60), |_| judged()).await;
+    let failure = read(&client(&[&leader.address])).await;
+    assert_eq!(failure.exit, Exit::NoController);
+    assert!(failure.text.contains("no result within") && failure.text.contains("--timeout"), "{failure}");
+}

@@ -98,6 +98,11 @@ impl Search {
         self.seen.values().any(|seen| matches!(seen, Response::Refused(_)))
     }
 
+    /// Whether a controller has received the last request to it, and has not responded.
+    pub fn somebody_is_silent(&self) -> bool {
+        self.seen.values().any(|seen| matches!(seen, Response::Unanswered(_)))
+    }
+
     pub fn somebody_answered(&self) -> bool {
         self.seen.values().any(|seen| matches!(seen, Response::NotLeader(_)))
     }
