@@ -27,6 +27,7 @@ pub fn route(lag: Lag, groups: Vec<GroupProgress>) -> RouteProgress {
         partition: Partition(0),
         has_worker: true,
         is_stalled: false,
+        waits_for_stranded: false,
         next_offset: Some(50),
         noted_offset: None,
         lag_records: 0,

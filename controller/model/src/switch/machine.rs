@@ -183,6 +183,9 @@ impl Machine {
     }
 
     fn drain(&mut self, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        if !plan.is_failover() && !observed.topics.waiting_for_stranded.is_empty() {
+            return self.wait_for_recovery(plan, observed, now);
+        }
         // The operator learns about such groups before the wait.
         let splits_groups =
             observed.groups().any(|group| group.is_split()) && !plan.accepted.contains(&Risk::SplitGroups);
@@ -199,6 +202,19 @@ impl Machine {
             }
         }
         self.if_checks_pass(Step::Pause, plan, observed, now)
+    }
+
+    /// The route cannot catch up by itself, so the checks that refuse stranded records must not wait for that.
+    fn wait_for_recovery(&mut self, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        self.quiet_since = None;
+        match self.if_checks_pass(Step::Pause, plan, observed, now) {
+            step @ (Step::CheckClusters | Step::Stay(Obstacle::Refusal(_))) => step,
+            _ => Step::Stay(Obstacle::WaitingFor(format!(
+                "these compacted topics are not copied until `route recover` has recovered or dismissed their stranded \
+                 records: {}",
+                listed(&observed.topics.waiting_for_stranded)
+            ))),
+        }
     }
 
     /// `None` once everything is copied and nothing has changed for a while: no lag does not prove that producers have stopped.

@@ -159,3 +159,15 @@ fn only_a_planned_switch_requests_the_results_that_it_waits_for() {
     assert_eq!(refresh(&switch, Stage::Paused, &released(Lag::ZERO)), None);
     assert_eq!(refresh(&Switch::new(true), Stage::Paused, &released(Lag::UNKNOWN)), None);
 }
+
+#[test]
+fn a_topic_that_waits_for_a_recovery_does_not_keep_the_checks_from_refusing() {
+    let mut switch = Switch::new(false);
+    let mut progress = route(Lag::new(200, Basis::Current), Vec::new());
+    progress.partition().lag_records = 200;
+    progress.partition().waits_for_stranded = true;
+    assert_waits(switch.at(0, Stage::Draining, &progress), "dismissed their stranded records: a");
+    let stranded = condition(Code::StrandedRecords, ConditionState::Failed);
+    switch.machine.on_cluster_checks(vec![stranded], switch.start);
+    assert_refuses(switch.at(1, Stage::Draining, &progress), "--accept stranded-records");
+}

@@ -81,6 +81,8 @@ pub(super) struct Topics {
     pub waiting: BTreeSet<TopicName>,
     /// Those of them that are paused, and are known to lack records.
     pub paused: BTreeSet<TopicName>,
+    /// Those of them that are compacted, and wait for the recovery of stranded records.
+    pub waiting_for_stranded: BTreeSet<TopicName>,
     /// Those of them whose targets lack partitions, with the target names and the needed counts.
     pub narrow: BTreeMap<TopicName, (TopicName, u32)>,
     /// Other producers have written to their copies.
@@ -176,6 +178,9 @@ impl Observation {
     fn add_partition(&mut self, topic: &TopicName, row: &PartitionProgress) {
         self.has_workers |= row.has_worker;
         self.has_stalls |= !row.has_worker || row.is_stalled;
+        if row.waits_for_stranded && row.lag_records > 0 {
+            self.topics.waiting_for_stranded.insert(topic.clone());
+        }
         if row.offsets_to_fill > 0 {
             self.is_preparing = true;
             self.topics.behind.insert(topic.clone());

@@ -50,6 +50,8 @@ pub struct PartitionProgress {
     pub has_worker: bool,
     /// Whether there is a reason why it is not copied.
     pub is_stalled: bool,
+    /// Whether it is not copied until the stranded records at its target are recovered or dismissed.
+    pub waits_for_stranded: bool,
     /// The next source offset, as its worker has reported it, and as the table has it.
     pub next_offset: Option<i64>,
     pub noted_offset: Option<i64>,

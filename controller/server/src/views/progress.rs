@@ -6,7 +6,7 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::observed::incidents::Kind;
 use model::switch::progress::{PartitionProgress, RouteProgress, TopicProgress};
-use model::table::{Phase, State};
+use model::table::{Phase, State, Topic};
 
 use super::partitions::{Observed, Row, Sum};
 use super::{groups, identical, routes, topics, transactions};
@@ -35,7 +35,7 @@ fn progress(handle: &LeaderHandle, name: RouteName) -> Result<RouteProgress, Req
         let mut stalls = Vec::new();
         let sum = observed.sum_of(&state, (&name, topic_name), topic, |row| {
             stalls.extend(row.standstill().map(|reason| (row.id.partition, reason.clone())));
-            partitions.push(partition(&state, &observed, &row));
+            partitions.push(partition(&state, &observed, topic, &row));
         });
         total.add(sum);
         let phase = route.phase_of(topic);
@@ -72,12 +72,13 @@ fn progress(handle: &LeaderHandle, name: RouteName) -> Result<RouteProgress, Req
     })
 }
 
-fn partition(state: &State, observed: &Observed, row: &Row<'_>) -> PartitionProgress {
+fn partition(state: &State, observed: &Observed, topic: &Topic, row: &Row<'_>) -> PartitionProgress {
     let owner = row.partition_row.assignment.owner();
     PartitionProgress {
         partition: row.id.partition,
         has_worker: owner.is_some_and(|(session, _)| state.sessions().contains_key(&session)),
         is_stalled: row.reason.is_some(),
+        waits_for_stranded: state.wait_for_stranded(row.id, topic).is_some(),
         next_offset: row.progress.as_ref().and_then(|progress| Some(progress.next_offset?.0)),
         noted_offset: row.partition_row.noted_offset.get().map(|noted| noted.0),
         lag_records: row.lag.records(),
