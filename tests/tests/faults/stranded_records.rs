@@ -332,7 +332,7 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     }
     let refused = fleet.cli(&["route", "switch", "r-back"]);
     eprintln!("{refused}");
-    refused.expect(4, &["open-transactions"]);
+    refused.expect(4, &["--accept blocking-transaction"]);
 
     producer.commit();
     assert_eq!(sites.count(), 5);
@@ -340,9 +340,11 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     fleet.ok(&["route", "wait", "r-back"]);
     each(&topics, |topic| assert_each_once(topic, topic));
     let assert_verified = |route| {
-        let report = fleet.json(&["verify", "--route", route]);
-        assert_eq!(report["stranded"], 23, "{report}");
-        assert_eq!(report["recovered_topics"], json!(topics.map(|topic| format!("{topic}.recovered"))));
+        // The six stranded records of the table count only until their keys are repaired.
+        let report = wait::until("only the other topics have stranded records", TIMEOUT, || {
+            Some(fleet.json(&["verify", "--route", route])).filter(|report| report["stranded"] == 17)
+        });
+        assert_eq!(report["recovered_topics"], json!([blocked, plain].map(|topic| format!("{topic}.recovered"))));
     };
     assert_verified("r-back");
     fleet.ok(&["route", "switch", "r-back"]);
