@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: tools/test.sh quick|faults|long|release|tls BINARY|one NAME [REPEAT]
 # Runs one tier of the tests, or the tests whose names contain NAME. docs/testing.md describes the tiers. `make` installs
-# the tools first. Test binaries run one after another, and each tier ends with the times of its sections.
+# the tools first. Each tier ends with the times of its sections.
 #
 # `release` runs the long tier, builds and tests the packages, and runs `make demo` with an empty target directory. It relies on
 # CI: of the other tiers it repeats only the tests with time limits, to assert the exact limits. The simulation and the build of
@@ -51,8 +51,16 @@ mapfile -t slow_variants < <(sed -E 's/#.*//; s/[[:space:]]+//g; /^$/d' tools/sl
 
 quick() {
   build_section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
-  section "unit, property and CLI tests, and the simulation" run "${without_kafka[@]}" --test seeds
+  section "unit, property and CLI tests" run "${without_kafka[@]}"
+  start_in_background "$target/simulation.log" simulate_at_low_priority
   section "the demo, and the main jobs on real Kafka" run --test quick -- "${slow_variants[@]/#/--skip=}"
+  section "finish the simulation" finish_background 30m
+}
+
+# The simulation has its own clock, so it can use the time in which other tests wait for brokers.
+simulate_at_low_priority() {
+  renice -n 19 -p "$BASHPID" >/dev/null
+  run --test seeds
 }
 
 # These cannot share the cores with other tests, so they run only among the timed tests of the long tier.

@@ -18,8 +18,6 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
-  # No later build would read the incremental caches.
-  CARGO_INCREMENTAL: "0"
   # Backtraces push the message of a failed test out of the end of the log.
   RUST_BACKTRACE: "0"
 
