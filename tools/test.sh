@@ -89,8 +89,8 @@ faults() {
 long() { # [COMMAND...], which runs in the background after the simulation
   build_long
   # The generated migrations find the most faults of the product, and each fix repeats all sections. So they come first.
-  chaos_section "generated migrations" within 60m \
-    "$chaos" migrations --seed "$short_migrations" --rounds $((300 - short_migrations))
+  chaos_section "generated migrations" within 120m \
+    "$chaos" migrations --fleets 2 --seed "$short_migrations" --rounds $((300 - short_migrations))
   start_in_background "$target/background.log" long_in_background "$@"
   long_with_limits_on_time
   long_on_shared_cores
