@@ -14,7 +14,7 @@
 
 x-kafka: &kafka
   # Without access to a registry, deploy/local-images.sh builds an image that takes the same variables.
-  image: ${KAFKA_IMAGE:-apache/kafka:4.3.1}
+  image: ${KAFKA_IMAGE:-apache/kafka:4.4.0}
   init: true
   stop_grace_period: 30s
   restart: unless-stopped

@@ -8,7 +8,7 @@ Usage: tools/setup.sh build|check|test|chaos|test-faults|test-long|dist|test-dis
 
   build   installs what a build needs: C and C++ compilers, make, the headers
           of OpenSSL, pkg-config, Rust
-  test    installs the same, and for the tests git, Java 17 or later, Maven
+  test    installs the same, and for the tests git, Java 25 or later, Maven
   chaos   installs the same as test, and iproute2 and util-linux
   check   installs what a build needs, ShellCheck, Pyflakes, Go, Python and buf
   test-faults
@@ -82,11 +82,11 @@ package_of() {
     headers:zypper) echo glibc-devel ;;
     headers:apk) echo build-base linux-headers ;;
     headers:pacman) echo glibc ;;
-    java:apt-get) echo "${java_apt:-openjdk-17-jdk-headless}" ;;
-    java:dnf) echo java-21-openjdk-headless ;;
-    java:apk) echo openjdk17-jdk ;;
-    java:pacman) echo jdk17-openjdk ;;
-    java:zypper) echo java-17-openjdk-headless ;;
+    java:apt-get) echo openjdk-25-jdk-headless ;;
+    java:dnf) echo java-25-openjdk-devel ;;
+    java:apk) echo openjdk25-jdk ;;
+    java:pacman) echo jdk25-openjdk ;;
+    java:zypper) echo java-25-openjdk-devel ;;
     go:apt-get) echo golang-go ;;
     go:dnf) echo golang ;;
     maven:*) echo maven ;;
@@ -140,7 +140,7 @@ has_java() {
   has java && has keytool || return 1
   local major
   major=$(java -version 2>&1 | sed -n 's/.* version "\([0-9]*\).*/\1/p' | head -n 1)
-  [ "${major:-0}" -ge 17 ]
+  [ "${major:-0}" -ge 25 ]
 }
 
 missing_tools() {
@@ -226,12 +226,6 @@ install_rust() {
 }
 
 manager=$(package_manager)
-if [ "$manager" = apt-get ] && has apt-cache; then
-  for candidate in openjdk-17-jdk-headless openjdk-21-jdk-headless openjdk-25-jdk-headless; do
-    if apt-cache show "$candidate" >/dev/null 2>&1; then java_apt=$candidate; break; fi
-  done
-fi
-
 mapfile -t tools < <(missing_tools)
 if [ "${#tools[@]}" -gt 0 ]; then
   if [ "$manager" = none ]; then

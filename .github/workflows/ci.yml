@@ -24,7 +24,7 @@ env:
 jobs:
   make:
     name: ${{ matrix.name }}
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     # A job that reaches its limit is cancelled, and keeps no logs. So the step that runs the targets has a lower one.
     timeout-minutes: 150
     strategy:
@@ -68,6 +68,18 @@ jobs:
           go-version-file: tests/go/go.mod
           cache-dependency-path: tests/go/go.sum
 
+      - name: Install Python
+        uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+
+      - name: Install Java
+        if: matrix.name != 'lints'
+        uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+
       # Chaos builds its networks in a user namespace, which Ubuntu restricts.
       - name: Allow user namespaces
         if: matrix.name == 'faults'
@@ -90,7 +102,7 @@ jobs:
   packages:
     if: github.ref_type == 'tag'
     needs: make
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6

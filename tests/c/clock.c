@@ -13,9 +13,9 @@
 static volatile int64_t *numbers;
 static int (*original)(clockid_t, struct timespec *);
 
-__attribute__((constructor)) static void start(void) {
+[[gnu::constructor]] static void start() {
     const char *path = getenv("CLOCK_SHIFT_FILE");
-    void *mapped = mmap(NULL, 2 * sizeof *numbers, PROT_READ | PROT_WRITE, MAP_SHARED, open(path ? path : "", O_RDWR), 0);
+    void *mapped = mmap(nullptr, 2 * sizeof *numbers, PROT_READ | PROT_WRITE, MAP_SHARED, open(path ? path : "", O_RDWR), 0);
     if (mapped == MAP_FAILED) {
         abort();
     }
@@ -25,7 +25,7 @@ __attribute__((constructor)) static void start(void) {
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     /* The allocator reads the clock before `start` has run. */
-    if (original == NULL) {
+    if (original == nullptr) {
         return (int)syscall(SYS_clock_gettime, clock, time);
     }
     int result = original(clock, time);
@@ -41,8 +41,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 #ifdef SHIFT_ALL
 #include <sys/time.h>
 
-int gettimeofday(struct timeval *restrict result, void *restrict zone) {
-    (void)zone;
+int gettimeofday(struct timeval *restrict result, [[maybe_unused]] void *restrict zone) {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     TIMESPEC_TO_TIMEVAL(result, &now);
@@ -52,7 +51,7 @@ int gettimeofday(struct timeval *restrict result, void *restrict zone) {
 time_t time(time_t *result) {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
-    if (result != NULL) {
+    if (result != nullptr) {
         *result = now.tv_sec;
     }
     return now.tv_sec;

@@ -21,7 +21,7 @@ pub enum Jars {
     Kafka24,
     /// Kafka 2.8 and ZooKeeper.
     Kafka28,
-    Kafka44,
+    Kafka43,
     /// Kafka 3.9, the last version with MirrorMaker 1.
     MirrorMaker,
     /// Kafka Connect with MirrorMaker 2.
@@ -39,7 +39,7 @@ impl Jars {
         static KAFKA: OnceLock<PathBuf> = OnceLock::new();
         static KAFKA_2_4: OnceLock<PathBuf> = OnceLock::new();
         static KAFKA_2_8: OnceLock<PathBuf> = OnceLock::new();
-        static KAFKA_4_4: OnceLock<PathBuf> = OnceLock::new();
+        static KAFKA_4_3: OnceLock<PathBuf> = OnceLock::new();
         static MIRROR_MAKER: OnceLock<PathBuf> = OnceLock::new();
         static CONNECT: OnceLock<PathBuf> = OnceLock::new();
         static FLINK: OnceLock<PathBuf> = OnceLock::new();
@@ -48,7 +48,7 @@ impl Jars {
             Self::Kafka => KAFKA.get_or_init(|| self.fetch()),
             Self::Kafka24 => KAFKA_2_4.get_or_init(|| self.fetch()),
             Self::Kafka28 => KAFKA_2_8.get_or_init(|| self.fetch()),
-            Self::Kafka44 => KAFKA_4_4.get_or_init(|| self.fetch()),
+            Self::Kafka43 => KAFKA_4_3.get_or_init(|| self.fetch()),
             Self::MirrorMaker => MIRROR_MAKER.get_or_init(|| self.fetch()),
             Self::Connect => CONNECT.get_or_init(|| self.fetch()),
             Self::Flink => FLINK.get_or_init(|| self.fetch()),
@@ -69,7 +69,7 @@ impl Jars {
         let mut command = self.java_without_logging(heap_mib_max);
         let logging = self.directory().join(self.logging().0);
         match self {
-            Self::Kafka | Self::Kafka44 | Self::Connect | Self::Streams | Self::Flink => {
+            Self::Kafka | Self::Kafka43 | Self::Connect | Self::Streams | Self::Flink => {
                 command.arg(format!("-Dlog4j2.configurationFile={}", logging.display()))
             }
             Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {
@@ -99,7 +99,7 @@ impl Jars {
             Self::Kafka => "kafka",
             Self::Kafka24 => "kafka-2.4",
             Self::Kafka28 => "kafka-2.8",
-            Self::Kafka44 => "kafka-4.4",
+            Self::Kafka43 => "kafka-4.3",
             Self::MirrorMaker => "mirror-maker",
             Self::Connect => "connect",
             Self::Streams => "streams",
@@ -112,7 +112,7 @@ impl Jars {
             Self::Kafka => include_str!("../jars/kafka.xml"),
             Self::Kafka24 => include_str!("../jars/kafka-2.4.xml"),
             Self::Kafka28 => include_str!("../jars/kafka-2.8.xml"),
-            Self::Kafka44 => include_str!("../jars/kafka-4.4.xml"),
+            Self::Kafka43 => include_str!("../jars/kafka-4.3.xml"),
             Self::MirrorMaker => include_str!("../jars/mirror-maker.xml"),
             Self::Connect => include_str!("../jars/connect.xml"),
             Self::Streams => include_str!("../jars/streams.xml"),
@@ -122,7 +122,7 @@ impl Jars {
 
     fn logging(self) -> (&'static str, &'static str) {
         match self {
-            Self::Kafka | Self::Kafka44 | Self::Connect | Self::Streams | Self::Flink => {
+            Self::Kafka | Self::Kafka43 | Self::Connect | Self::Streams | Self::Flink => {
                 ("log4j2.xml", include_str!("../jars/log4j2.xml"))
             }
             Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {

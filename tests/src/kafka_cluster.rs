@@ -25,7 +25,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(60);
 pub enum Release {
     #[default]
     Current,
-    V4_4,
+    V4_3,
     V3_9,
     /// With ZooKeeper.
     V2_8,
@@ -37,7 +37,7 @@ impl Release {
     fn jars(self) -> Jars {
         match self {
             Self::Current => Jars::Kafka,
-            Self::V4_4 => Jars::Kafka44,
+            Self::V4_3 => Jars::Kafka43,
             Self::V3_9 => Jars::MirrorMaker,
             Self::V2_8 => Jars::Kafka28,
             Self::V2_4 => Jars::Kafka24,
@@ -313,7 +313,7 @@ impl KafkaCluster {
         java.arg("kafka.Kafka").arg(self.scratch.path().join("server.properties"));
         java.current_dir(self.scratch.path());
         java.stdout(self.scratch.log("broker.log")).stderr(self.scratch.log("broker.log"));
-        let previous = self.broker().replace(child::spawn(java).expect("start java (is Java 17 installed?)"));
+        let previous = self.broker().replace(child::spawn(java).expect("start java (is Java 25 installed?)"));
         assert!(previous.is_none_or(|mut previous| previous.try_wait().is_some()), "the broker already runs");
     }
 
@@ -446,7 +446,7 @@ fn start_zookeeper(jars: Jars, scratch: &Scratch, port: u16) -> Child {
     java.arg("org.apache.zookeeper.server.ZooKeeperServerMain");
     java.arg(scratch.write_properties("zookeeper.properties", &properties));
     java.stdout(scratch.log("zookeeper.log")).stderr(scratch.log("zookeeper.log"));
-    child::spawn(java).expect("start java (is Java 17 installed?)")
+    child::spawn(java).expect("start java (is Java 25 installed?)")
 }
 
 /// Copies formatted storage from the cache and changes its ids. Formatting would start a JVM each time.
@@ -466,7 +466,7 @@ fn format_storage(jars: Jars, data: &Path, cluster: u16, node: i32) {
         let file = scratch.write_properties("server.properties", &properties);
         let mut java = jars.java(256);
         java.args(["kafka.tools.StorageTool", "format", "-t", TEMPLATE_ID, "-c"]).arg(file);
-        let output = java.output().expect("start java (is Java 17 installed?)");
+        let output = java.output().expect("start java (is Java 25 installed?)");
         let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "formatting the storage failed:\n{text}");
     });

@@ -14,7 +14,7 @@ use crate::scratch::Scratch;
 /// If the tool fails; the message contains all its output.
 #[track_caller]
 pub fn run(class: &str, args: &[&str]) -> String {
-    let output = command(class).args(args).output().expect("start java (is Java 17 installed?)");
+    let output = command(class).args(args).output().expect("start java (is Java 25 installed?)");
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{class} {args:?}: {}\n{stdout}\n{stderr}", output.status);

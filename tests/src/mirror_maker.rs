@@ -42,7 +42,7 @@ impl MirrorMaker {
     /// Starts a command that runs MirrorMaker, with its log in `scratch`.
     pub(crate) fn spawn(mut java: Command, scratch: Scratch) -> Self {
         java.stdout(scratch.log("mirror-maker.log")).stderr(scratch.log("mirror-maker.log"));
-        let child = child::spawn(java).expect("start java (is Java 17 installed?)");
+        let child = child::spawn(java).expect("start java (is Java 25 installed?)");
         Self { child, scratch }
     }
 

@@ -118,7 +118,7 @@ fn each_mistake_is_named_with_a_remedy() {
 fn a_wrong_clock_is_named_unless_the_library_may_correct_it() {
     let source = WEST.write("clock.c", include_str!("../../c/clock.c"));
     let library = format!("{source}.so");
-    shell(&format!("cc -Wall -Wextra -Werror -DSHIFT_ALL -shared -fPIC -o '{library}' '{source}' -ldl"));
+    shell(&format!("cc -std=c23 -Wall -Wextra -Werror -DSHIFT_ALL -shared -fPIC -o '{library}' '{source}' -ldl"));
     let shift = WEST.write("clock", "");
     fs::write(&shift, [900_i64, 0].map(i64::to_ne_bytes).concat()).unwrap();
     let check = |defaults| {

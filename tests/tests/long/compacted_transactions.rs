@@ -11,7 +11,7 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{child, contents, go, identical, python};
 
 const TOPIC: &str = "cleaned-changelog";
-const AIOKAFKA: &str = "aiokafka==0.12.0";
+const AIOKAFKA: &str = "aiokafka==0.15.0";
 
 #[test]
 fn four_clients_read_a_changelog_after_cleanings_and_killed_workers() {

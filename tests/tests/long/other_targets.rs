@@ -24,8 +24,8 @@ fn kafka_2_8_gets_each_record_once() {
 }
 
 #[test]
-fn kafka_4_4_gets_each_record_once() {
-    everything_holds(Release::V4_4, "checked-4-4", DAY_MS);
+fn kafka_4_3_gets_each_record_once() {
+    everything_holds(Release::V4_3, "checked-4-3", DAY_MS);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use serde_json::json;
 
 const REQUIREMENTS: [&str; 4] = [
     "confluent-kafka[avro,json,protobuf,schemaregistry]==2.16.2",
-    "fastavro==1.14.0",
+    "fastavro==1.16.0",
     "jsonschema==4.26.0",
     "protobuf==7.37.1",
 ];

@@ -59,7 +59,10 @@ impl Fleet {
         let mut fleet = Self { controllers: Vec::new(), workers: Vec::new(), files: Scratch::new("fleet") };
         let (source, library) =
             (fleet.files.write("clock.c", include_str!("../../../c/clock.c")), fleet.path("clock.so"));
-        shell(&format!("cc -Wall -Wextra -Werror -O2 -shared -fPIC -o '{library}' '{}' -ldl", source.display()));
+        shell(&format!(
+            "cc -std=c23 -Wall -Wextra -Werror -O2 -shared -fPIC -o '{library}' '{}' -ldl",
+            source.display()
+        ));
         fleet.files.write("password", USER.1);
         let names = [1, 2, 3].map(|id| format!("controller/{id} worker/w{id}")).join(" ") + " operator/chaos";
         fleet.certificates("init", &Vec::from_iter(names.split(' ')));
