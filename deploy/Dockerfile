@@ -4,7 +4,7 @@
 # binary that cargo built outside Docker. This stage comes first because the classic builder runs all stages before its
 # target.
 ARG BASE_IMAGE=debian:bookworm-slim
-ARG BUILDER_IMAGE=rust:1.95-bookworm
+ARG BUILDER_IMAGE=rust:1.100-bookworm
 
 FROM ${BASE_IMAGE} AS runtime
 # The certificate authorities that verify brokers with TLS, and the library for Kerberos.

@@ -23,13 +23,8 @@ key() {
   } | sha256sum | cut -c -16
 }
 
-# Prints patterns for the files of our crates. These have no source in the lock file, and all files of a build share a hash.
-own_files() {
-  local package
-  awk -v RS= -F '"' '/^\[\[package/ && !/\nsource = / { print $2 }' Cargo.lock | while read -r package; do
-    find "$build/.fingerprint" -maxdepth 1 -printf '%f\n' | sed -En "s/^$package(-[0-9a-f]{16})\$/*\\1*/p"
-  done
-}
+# Prints the folders of our crates. These have no source in the lock file.
+own_folders() { awk -v RS= -F '"' '/^\[\[package/ && !/\nsource = / { print "build/" $2 }' Cargo.lock; }
 
 restore() {
   if [ -e "$build" ]; then return; fi
@@ -51,12 +46,12 @@ restore() {
 
 save() {
   local excluded partial=$cache/$name.partial
-  excluded=$(own_files)
+  excluded=$(own_folders)
   # Cargo holds its lock while it builds, and compares times more exactly than tar's default format keeps them.
   if ! {
     mkdir -p "$cache" && exec 9>"$cache/$name.lock" && flock 9 \
-      && flock "$build/.cargo-lock" tar --create --format=posix --file "$partial" -C "$build" \
-        --exclude-from=- .fingerprint build deps <<<"$excluded"
+      && flock "$build/.cargo-build-lock" tar --create --format=posix --file "$partial" -C "$build" \
+        --anchored --exclude-from=- build <<<"$excluded"
   }; then
     rm -f "$partial" || true
     echo "warning: cannot save the compiled dependencies in $cache" >&2

@@ -9,7 +9,7 @@ umask 022
 
 # The glibc of RHEL 8 and Debian 10. zig compiles and links against it on any machine.
 glibc=2.28
-toolchain=(ziglang==0.15.2 cargo-zigbuild==0.23.4)
+toolchain=(ziglang==0.17.1 cargo-zigbuild==0.25.1)
 declare -A debian_architectures=([x86_64]=amd64 [aarch64]=arm64)
 
 say() { printf '%s\n' "$*" >&2; }

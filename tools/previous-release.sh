@@ -18,9 +18,9 @@ if [ ! -x "$cached" ]; then
   trap 'rm -rf "$tree"' EXIT
   # With a copy of our build and with our settings, cargo compiles only what differs. The sources must be newer than the copy.
   mkdir -p "$tree/target/debug"
-  cp -a "$target"/debug/{.fingerprint,build,deps} "$tree/target/debug"
+  cp -a "$target"/debug/build "$tree/target/debug"
   git archive "$commit" | tar -x -m -C "$tree"
-  cp -r .cargo "$tree"
+  cp -r .cargo rust-toolchain.toml "$tree"
   sed -i '/^\[profile/,$d' "$tree/Cargo.toml"
   sed -n '/^\[profile/,$p' Cargo.toml >>"$tree/Cargo.toml"
   cp tools/optimized.toml "$tree"

@@ -30,7 +30,7 @@ pub fn binary() -> PathBuf {
     let given = env::var_os("REPLISOME_BIN").filter(|path| !path.is_empty()).map(PathBuf::from);
     let path = given.unwrap_or_else(|| {
         let own = env::current_exe().expect("the path of this binary");
-        own.ancestors().nth(2).expect("test binaries lie in target/PROFILE/deps").join("replisome")
+        own.ancestors().nth(5).expect("test binaries lie in target/PROFILE/build/PACKAGE/HASH/out").join("replisome")
     });
     assert!(path.is_file(), "no binary at {}: build it, or name it in REPLISOME_BIN", path.display());
     path

@@ -258,6 +258,10 @@ impl Loaded {
         for found in certificates(authority.clone(), &files.authority)? {
             roots.add(found).map_err(|error| refused(&authority, explain(&error)))?;
         }
+        #[expect(
+            deprecated,
+            reason = "a post-quantum key exchange would need AWS-LC, a third library for cryptography"
+        )]
         let provider: Arc<CryptoProvider> = Arc::new(ring::default_provider());
         let client = ClientConfig::builder_with_provider(provider.clone());
         let client = client.with_protocol_versions(&[&TLS13]).expect("ring supports TLS 1.3");

@@ -104,18 +104,14 @@ pub fn accept(listener: TcpListener, tls_mode: TlsMode) -> ReceiverStream<io::Re
     let (ready, connections) = mpsc::channel(READY_MAX);
     tokio::spawn(async move {
         tokio::select! {
-            never = accept_all(&listener, &tls_mode, &ready) => match never {},
+            never = accept_all(&listener, &tls_mode, &ready) => never,
             () = ready.closed() => {}
         }
     });
     ReceiverStream::new(connections)
 }
 
-async fn accept_all(
-    listener: &TcpListener,
-    tls_mode: &TlsMode,
-    ready: &mpsc::Sender<io::Result<Connection>>,
-) -> std::convert::Infallible {
+async fn accept_all(listener: &TcpListener, tls_mode: &TlsMode, ready: &mpsc::Sender<io::Result<Connection>>) -> ! {
     let mut handshakes = Handshakes::default();
     let (quota, refusals) = (Quota::default(), Refusals::default());
     loop {

@@ -139,7 +139,7 @@ pub async fn run<C: Clients>(
         };
         let end = tokio::select! {
             end = session.run(&mut dial) => end?,
-            never = metrics::publish(&config.id, &config.pool, engine.as_ref()) => match never {},
+            never = metrics::publish(&config.id, &config.pool, engine.as_ref()) => never,
         };
         match end {
             SessionEnd::Shutdown => return Ok(()),

@@ -3,7 +3,6 @@
 //! little longer.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -75,7 +74,7 @@ const PUBLISH_INTERVAL: Duration = Duration::from_millis(500);
 const INCIDENT_RETENTION: Duration = Duration::from_secs(300);
 
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
-pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine) -> Infallible {
+pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine) -> ! {
     let id = id.clone();
     let pool = pool.clone();
     let _info = Collector::new(move |scrape| scrape.add(INFO, &[("worker", &id), ("pool", &pool)], 1));

@@ -51,7 +51,7 @@ enum NoAnswer {
     /// The leader gave a final answer.
     Rejected(Failure),
     /// The timeout expired, or no controller can be reached.
-    Nobody(Search),
+    Nobody(Box<Search>),
 }
 
 impl Client {
@@ -226,12 +226,12 @@ impl Client {
                     Err(trouble) => search.saw(&address, trouble),
                 }
                 if Instant::now() >= deadline {
-                    return Err(NoAnswer::Nobody(search));
+                    return Err(NoAnswer::Nobody(Box::new(search)));
                 }
             }
             let next = Instant::now() + ROUND_PAUSE;
             if next >= deadline || !search.is_worth_another_round() {
-                return Err(NoAnswer::Nobody(search));
+                return Err(NoAnswer::Nobody(Box::new(search)));
             }
             if started.elapsed() >= SILENCE_MAX {
                 self.report_wait();

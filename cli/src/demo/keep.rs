@@ -1,6 +1,5 @@
 //! `replisome demo --keep`: makes the fleet whole again after the script, and leaves it to the user.
 
-use std::convert::Infallible;
 use std::env;
 use std::time::Duration;
 
@@ -60,7 +59,7 @@ pub fn hints(runner: &Runner, console: &str) -> Vec<StyledLine> {
 }
 
 /// Reports each process that ends; the user may have killed it. Returns only if the producer fails.
-pub async fn watch(runner: &Runner) -> Result<Infallible, Failure> {
+pub async fn watch(runner: &Runner) -> Result<!, Failure> {
     loop {
         runner.producer.borrow().thread.check()?;
         for process in runner.fleet.children.newly_ended() {

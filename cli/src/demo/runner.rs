@@ -1,7 +1,6 @@
 //! Owns all parts of the demo, monitors them and draws the page.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common::ids::TopicPartition;
@@ -76,9 +75,9 @@ impl Runner {
     pub async fn watch(&self) -> Failure {
         tokio::select! {
             failure = self.check() => failure,
-            never = self.follow_controllers() => match never {},
-            never = self.follow_owners() => match never {},
-            never = self.draw() => match never {},
+            never = self.follow_controllers() => never,
+            never = self.follow_owners() => never,
+            never = self.draw() => never,
         }
     }
 
@@ -157,7 +156,7 @@ impl Runner {
         }
     }
 
-    async fn follow_controllers(&self) -> Infallible {
+    async fn follow_controllers(&self) -> ! {
         loop {
             // Keep the last answer while there is no new one.
             if let Ok(controllers) = self.fleet.controllers().await {
@@ -167,7 +166,7 @@ impl Runner {
         }
     }
 
-    async fn follow_owners(&self) -> Infallible {
+    async fn follow_owners(&self) -> ! {
         loop {
             if let Ok(owners) = self.fleet.owners().await {
                 self.seen.borrow_mut().owners = owners;
@@ -176,7 +175,7 @@ impl Runner {
         }
     }
 
-    async fn draw(&self) -> Infallible {
+    async fn draw(&self) -> ! {
         let mut next_summary = self.started + SUMMARY_INTERVAL;
         loop {
             self.seen.borrow_mut().rates.take(&self.arrivals.log(), Instant::now());

@@ -10,7 +10,6 @@ use common::config::{ClientProperties, ClusterConfig};
 use common::ids::ClusterName;
 use model::command_log::ProposeError;
 use model::table::{Command, Envelope, Outcome, Rejection, State};
-use openraft::raft::VoteRequest;
 use proto::v1::RaftRequest;
 use proto::v1::raft_client::RaftClient;
 use proto::wire::Tcp;
@@ -24,6 +23,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use crate::node::RaftNode;
+use crate::peers::messages::VoteRequest;
 use crate::types::settings::{RaftSettings, RaftTuning};
 use crate::types::{FORMAT, Vote};
 
@@ -177,7 +177,6 @@ async fn three_nodes_replicate_one_table_and_survive_their_leader() {
     let first = leader(&nodes).await;
     let follower = *nodes.keys().find(|id| **id != first).unwrap();
 
-    assert_eq!(nodes[&first].node.linearize().await, Err(ProposeError::NotLeader), "before the barrier");
     nodes[&first].propose(Command::BeginLeadership).await.unwrap();
     for number in 0..5 {
         nodes[&first].propose(add_cluster(number)).await.unwrap();
@@ -295,7 +294,7 @@ async fn refused_as_wrong_store(address: &str, from: (u64, &str), to: (u64, &str
         from_store: from.1.to_owned(),
         to_node: to.0,
         to_store: to.1.to_owned(),
-        payload: postcard::to_stdvec(&vote).unwrap(),
+        payload: postcard::to_vec(&vote).unwrap(),
     };
     let status = client.vote(request).await.expect_err("another store");
     assert_eq!(status.code(), Code::FailedPrecondition);

@@ -1,6 +1,5 @@
 //! Speaks HTTP for the console: connections, limits, and the headers that confine its pages.
 
-use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -48,7 +47,7 @@ pub async fn run(listener: TcpListener, guard: Guard, site: Rc<Site>) {
         let (guard, site) = (guard.clone(), site.clone());
         let service = service_fn(move |request| {
             let (guard, site) = (guard.clone(), site.clone());
-            async move { Ok::<_, Infallible>(answer(request, &guard, &site).await) }
+            async move { Ok::<_, !>(answer(request, &guard, &site).await) }
         });
         spawn_local(http.serve_connection(stream, service))
     })

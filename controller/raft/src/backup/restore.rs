@@ -10,7 +10,6 @@ use std::{fs, io};
 
 use common::clock::now_ms;
 use model::table::beyond;
-use openraft::{CommittedLeaderId, Membership};
 
 use crate::backup::{Backup, BackupOf};
 use crate::storage::backend::Storage;
@@ -19,7 +18,7 @@ use crate::storage::sled_dir::SledDir;
 use crate::storage::snapshot_file::SnapshotFile;
 use crate::storage::store_id::StoreId;
 use crate::types::settings::{OpenError, RaftSettings};
-use crate::types::{LogId, Member, SnapshotMeta, StoredMembership, Vote};
+use crate::types::{LeaderId, LogId, Member, Membership, SnapshotMeta, StoredMembership, Vote};
 
 /// The actor of the restore in the event history.
 const ACTOR: &str = "controller restore";
@@ -62,14 +61,10 @@ fn write(settings: &RaftSettings, backup: Backup) -> Result<BackupOf, OpenError>
     table.restore(time_ms, ACTOR);
     let id = StoreId::generate(settings.node);
     let term = beyond(of.term, time_ms);
-    let last = LogId { leader_id: CommittedLeaderId::new(term, id.node), index: of.applied };
+    let last = LogId { leader_id: LeaderId { term, node_id: id.node }, index: of.applied };
     let member = Member { address: settings.advertise.clone(), store: id.store.clone() };
-    let membership = Membership::new(vec![[id.node].into()], BTreeMap::from([(id.node, member)]));
-    let meta = SnapshotMeta {
-        last_log_id: Some(last),
-        last_membership: StoredMembership::new(Some(last), membership),
-        snapshot_id: last.to_string(),
-    };
+    let membership = Membership::from(BTreeMap::from([(id.node, member)]));
+    let meta = SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(last), membership) };
     let storage: Arc<dyn Storage> = Arc::new(SledDir::open(dir)?);
     let disk = Disk::open(storage.clone()).map_err(io("opening its log"))?;
     disk.save_vote(&Vote::new(term, id.node)).map_err(io("writing its vote"))?;

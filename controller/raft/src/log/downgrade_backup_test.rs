@@ -12,7 +12,7 @@ use openraft::storage::RaftStateMachine;
 use super::state_machine::StateMachine;
 use crate::backup::Backup;
 use crate::storage::data_dir::DataDir;
-use crate::storage::store_test::{at, parts};
+use crate::storage::store_test::{at, committed, parts};
 use crate::types::{Batch, Entry};
 
 fn machine(dir: &Path) -> StateMachine {
@@ -20,7 +20,7 @@ fn machine(dir: &Path) -> StateMachine {
 }
 
 fn entry(index: u64, command: Command) -> Entry {
-    Entry { log_id: at(index), payload: EntryPayload::Normal(Batch::new(vec![envelope(command)])) }
+    Entry { log_id: at(index), payload: EntryPayload::Normal(Batch { envelopes: vec![envelope(command)] }) }
 }
 
 fn log() -> Vec<Entry> {
@@ -43,7 +43,7 @@ fn backups(dir: &Path) -> Vec<String> {
 async fn the_one_backup_has_the_last_table_of_the_previous_format_also_after_a_replay() {
     let dir = tempfile::tempdir().unwrap();
     for _ in 0..2 {
-        machine(dir.path()).apply(log()).await.unwrap();
+        machine(dir.path()).apply(committed(log())).await.unwrap();
         assert_eq!(backups(dir.path()), ["format-16.backup"]);
         let table = Backup::from_bytes(&fs::read(dir.path().join("format-16.backup")).unwrap()).unwrap().table;
         assert_eq!((table.to_bytes()[0], table.clusters().len()), (PREVIOUS, 2));
@@ -53,7 +53,7 @@ async fn the_one_backup_has_the_last_table_of_the_previous_format_also_after_a_r
 #[tokio::test]
 async fn a_new_fleet_gets_no_backup() {
     let dir = tempfile::tempdir().unwrap();
-    machine(dir.path()).apply([entry(1, Command::EnableFormat { format: NEWEST })]).await.unwrap();
+    machine(dir.path()).apply(committed([entry(1, Command::EnableFormat { format: NEWEST })])).await.unwrap();
     assert!(backups(dir.path()).is_empty());
 }
 
@@ -62,6 +62,6 @@ async fn the_format_is_not_enabled_without_its_backup() {
     let dir = tempfile::tempdir().unwrap();
     let mut machine = machine(dir.path());
     fs::create_dir(dir.path().join("format-16.backup")).unwrap();
-    machine.apply(log()).await.unwrap_err();
+    machine.apply(committed(log())).await.unwrap_err();
     assert_eq!(machine.table.read().enabled_format(), PREVIOUS);
 }

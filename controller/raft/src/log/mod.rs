@@ -7,3 +7,5 @@ pub mod log_store;
 pub mod proposer;
 pub mod state_machine;
 pub mod table;
+
+pub(crate) type Raft = openraft::Raft<crate::types::Types, state_machine::StateMachine>;

@@ -1,6 +1,5 @@
 //! Combines proposals into log entries. openraft commits one entry after another, so many commands must share one.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
@@ -8,13 +7,15 @@ use common::ids::Revision;
 use model::command_log::{BoxFuture, CommandLog, ProposeError};
 use model::table::stored::Item;
 use model::table::{Envelope, Outcome, Rejection, State};
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ClientWriteError, RaftError};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
+use super::Raft;
 use super::table::Table;
-use crate::types::{Batch, Metrics, Raft};
+use crate::types::{Batch, MetricsReceiver};
 
 /// The maximum number of commands in one entry.
 const ENVELOPES_MAX: usize = 1_000;
@@ -39,9 +40,7 @@ struct Proposal {
 pub(crate) struct RaftLog {
     table: Arc<Table>,
     queue: mpsc::Sender<Proposal>,
-    /// The term of the last entry that this process proposed and that was committed; 0 before the first one.
-    written_term: Arc<AtomicU64>,
-    shown: watch::Receiver<Metrics>,
+    shown: MetricsReceiver,
     /// `None` unless this node leads.
     lease_end: Mutex<Option<Instant>>,
 }
@@ -50,19 +49,13 @@ impl RaftLog {
     /// Starts the task that proposes entries. It ends when the log is dropped.
     pub fn start(raft: Raft, table: Arc<Table>) -> Self {
         let (queue, proposals) = mpsc::channel(QUEUE);
-        let written_term = Arc::new(AtomicU64::new(0));
         let shown = raft.metrics();
-        tokio::spawn(propose_all(raft, proposals, written_term.clone()));
-        Self { table, queue, written_term, shown, lease_end: Mutex::default() }
+        tokio::spawn(propose_all(raft, proposals));
+        Self { table, queue, shown, lease_end: Mutex::default() }
     }
 
     pub fn set_lease_end(&self, end: Option<Instant>) {
         *self.lease_end.lock() = end;
-    }
-
-    /// The term of the last entry that this process proposed and that was committed; 0 before the first one.
-    pub fn written_term(&self) -> u64 {
-        self.written_term.load(Ordering::Acquire)
     }
 
     async fn propose_one(&self, envelope: Envelope) -> Result<Outcome, ProposeError> {
@@ -107,13 +100,13 @@ impl CommandLog for RaftLog {
     }
 
     fn controllers(&self) -> Vec<String> {
-        let membership = self.shown.borrow().membership_config.clone();
+        let membership = self.shown.borrow_watched().membership_config.clone();
         membership.nodes().map(|(_, member)| member.address.clone()).collect()
     }
 }
 
 /// Combines the waiting proposals into one entry, and commits it before it builds the next one.
-async fn propose_all(raft: Raft, mut proposals: mpsc::Receiver<Proposal>, written_term: Arc<AtomicU64>) {
+async fn propose_all(raft: Raft, mut proposals: mpsc::Receiver<Proposal>) {
     let mut left_over = None;
     loop {
         let first = match left_over.take() {
@@ -141,15 +134,15 @@ async fn propose_all(raft: Raft, mut proposals: mpsc::Receiver<Proposal>, writte
         // The callers have given up, so these commands can be dropped.
         gathered.retain(|proposal| !proposal.reply.is_closed());
         if !gathered.is_empty() {
-            commit(&raft, gathered, &written_term).await;
+            commit(&raft, gathered).await;
         }
     }
 }
 
-async fn commit(raft: &Raft, gathered: Vec<Proposal>, written_term: &AtomicU64) {
+async fn commit(raft: &Raft, gathered: Vec<Proposal>) {
     let (envelopes, replies): (Vec<_>, Vec<_>) =
         gathered.into_iter().map(|proposal| (proposal.envelope, proposal.reply)).unzip();
-    match write(raft, envelopes, written_term).await {
+    match write(raft, envelopes).await {
         Ok(outcomes) => {
             for (reply, outcome) in replies.into_iter().zip(outcomes) {
                 // The caller may have given up.
@@ -164,27 +157,15 @@ async fn commit(raft: &Raft, gathered: Vec<Proposal>, written_term: &AtomicU64) 
     }
 }
 
-async fn write(
-    raft: &Raft,
-    envelopes: Vec<Envelope>,
-    written_term: &AtomicU64,
-) -> Result<Vec<Result<Outcome, Rejection>>, ProposeError> {
-    let batch = Batch::new(envelopes);
-    let logged = batch.logged();
-    let error = match timeout(TIMEOUT, raft.client_write(batch)).await {
-        Ok(Ok(written)) => {
-            written_term.store(written.log_id.leader_id.term, Ordering::Release);
-            return Ok(written.data);
-        }
-        Ok(Err(error)) => error,
-        Err(_) => return Err(no_response()),
-    };
-    // After the entry was appended to the log, another leader that has it may still commit it.
-    let never_logged = !logged.load(Ordering::Acquire);
-    match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) | RaftError::Fatal(_) if never_logged => {
-            Err(ProposeError::NotLeader)
-        }
-        error => Err(unknown(&error)),
+async fn write(raft: &Raft, envelopes: Vec<Envelope>) -> Result<Vec<Result<Outcome, Rejection>>, ProposeError> {
+    if raft.metrics().borrow_watched().running_state.is_err() {
+        return Err(ProposeError::NotLeader);
+    }
+    match timeout(TIMEOUT, raft.client_write(Batch { envelopes })).await {
+        Ok(Ok(written)) => Ok(written.data),
+        // After any other error, the entry may have reached a node that commits it later.
+        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(ProposeError::NotLeader),
+        Ok(Err(error)) => Err(unknown(&error)),
+        Err(_) => Err(no_response()),
     }
 }

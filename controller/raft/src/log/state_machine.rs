@@ -1,13 +1,14 @@
 //! Implements openraft's state machine on the table: applies committed entries, creates and installs snapshots.
 
-use std::io::{self, Cursor};
+use std::io;
 use std::sync::Arc;
 
 use common::ids::FleetId;
+use futures_util::{Stream, TryStreamExt};
 use model::table::stored::{NEWEST, format_of};
 use model::table::{Outcome, Rejection, State};
-use openraft::storage::RaftStateMachine;
-use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, RaftSnapshotBuilder};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
@@ -16,7 +17,7 @@ use super::table::Table;
 use crate::backup::Backup;
 use crate::storage::backend::access;
 use crate::storage::snapshot_file::SnapshotFile;
-use crate::types::{Entry, LogId, SnapshotMeta, StorageError, StoredMembership, StoredSnapshot, Types};
+use crate::types::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, StoredSnapshot, Types};
 
 /// How many characters of the lowest initial member's store id become the fleet id. The end of a store id is random.
 const FLEET_ID_CHARS: usize = 8;
@@ -63,7 +64,7 @@ impl StateMachine {
             if table.has_newest_format() || table.is_new() {
                 return Ok(());
             }
-            Backup::of(table.clone(), self.node, entry.log_id.leader_id.term, self.applied.unwrap_or_default().index)
+            Backup::of(table.clone(), self.node, entry.log_id.leader_id.term, self.applied.map_or(0, |last| last.index))
         };
         let storage = self.file.storage.clone();
         access(&*self.file.storage, move || downgrade_backup::write(&*storage, &backup)).await
@@ -103,29 +104,29 @@ fn fleet_id(membership: &StoredMembership) -> Option<FleetId> {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Builder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Vec<Result<Outcome, Rejection>>>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut outcomes = Vec::new();
-        for entry in entries {
-            let backed_up = self.back_up_before(&entry).await;
-            backed_up.map_err(|error| StorageIOError::apply(entry.log_id, AnyError::new(&error)))?;
-            outcomes.push(without_blocking_heartbeats(|| self.apply_entry(entry)));
+        while let Some((entry, responder)) = entries.try_next().await? {
+            self.back_up_before(&entry).await?;
+            let outcomes = without_blocking_heartbeats(|| self.apply_entry(entry));
+            if let Some(responder) = responder {
+                responder.send(outcomes);
+            }
         }
-        Ok(outcomes)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        let snapshot_id = self.applied.map_or_else(|| "nothing".to_owned(), |last| last.to_string());
-        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone(), snapshot_id };
+        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         // No entry is applied before this function returns, so this is the table at that log index. Encoding needs less
         // memory than a copy.
         let table = self.table.clone();
@@ -133,36 +134,23 @@ impl RaftStateMachine<Types> for StateMachine {
         Builder { meta, table: Some(table), file: self.file.clone() }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        self.file.announce();
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        let failed = |error: io::Error| StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error));
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, bytes: Vec<u8>) -> io::Result<()> {
         let file = self.file.clone();
         let kept = meta.clone();
         let install = move || {
-            let bytes = snapshot.into_inner();
             let table = State::from_bytes(&bytes)?;
             file.save(&kept, &bytes)?;
             Ok(table)
         };
-        let installed = access(&*self.file.storage, install).await;
-        let table = installed.inspect_err(|error| self.file.fail(error)).map_err(failed)?;
+        let table = access(&*self.file.storage, install).await?;
         without_blocking_heartbeats(|| self.adopt(meta, table));
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         let file = self.file.clone();
-        let held = access(&*self.file.storage, move || file.load()).await;
-        let failed = |error: io::Error| StorageIOError::read_snapshot(None, AnyError::new(&error));
-        Ok(held.map_err(failed)?.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }))
+        let held = access(&*self.file.storage, move || file.load()).await?;
+        Ok(held.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
 }
 
@@ -176,17 +164,17 @@ pub(crate) struct Builder {
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
-        let failed =
-            |error: io::Error| StorageIOError::write_snapshot(Some(self.meta.signature()), AnyError::new(&error));
-        let table = self.table.take().expect("openraft builds one snapshot with a builder").map_err(failed)?;
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let table = self.table.take().expect("openraft builds one snapshot with a builder")?;
         let meta = self.meta.clone();
         let file = self.file.clone();
         let keep = move || {
             file.save(&meta, &table)?;
             Ok(table)
         };
-        let kept = access(&*self.file.storage, keep).await.map_err(failed)?;
-        Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(Cursor::new(kept)) })
+        let kept = access(&*self.file.storage, keep).await?;
+        Ok(Snapshot { meta: self.meta.clone(), snapshot: kept })
     }
 }

@@ -1,15 +1,14 @@
 //! Decides whether a controller that asks was removed from the fleet. Pure.
 
-use openraft::CommittedLeaderId;
 use proto::v1::{LogPosition, ProbeRequest};
 
-use crate::types::{EffectiveMembership, LogId};
+use crate::types::{LeaderId, LogId, StoredMembership};
 
 /// Whether the asker was removed: the `committed` membership does not contain its store, and the asker knows no later
 /// membership. A removed store is never added again, so no later membership can contain it.
-pub(crate) fn is_removed(request: &ProbeRequest, committed: &EffectiveMembership) -> bool {
+pub(crate) fn is_removed(request: &ProbeRequest, committed: &StoredMembership) -> bool {
     let Some(LogPosition { term, leader, index }) = request.membership else { return false };
-    let known = LogId { leader_id: CommittedLeaderId::new(term, leader), index };
+    let known = LogId { leader_id: LeaderId { term, node_id: leader }, index };
     Some(known) <= *committed.log_id()
         && committed.membership().nodes().all(|(_, member)| member.store != request.store)
 }
@@ -21,13 +20,16 @@ mod tests {
     use super::*;
     use crate::types::Member;
 
-    fn membership(index: u64, stores: &[&str]) -> EffectiveMembership {
+    fn membership(index: u64, stores: &[&str]) -> StoredMembership {
         let nodes: BTreeMap<u64, Member> = (1..)
             .zip(stores)
             .map(|(id, store)| (id, Member { address: String::new(), store: (*store).into() }))
             .collect();
-        let log_id = LogId { leader_id: CommittedLeaderId::new(3, 1), index };
-        EffectiveMembership::new(Some(log_id), openraft::Membership::new(vec![nodes.keys().copied().collect()], nodes))
+        let log_id = LogId { leader_id: LeaderId { term: 3, node_id: 1 }, index };
+        StoredMembership::new(
+            Some(log_id),
+            openraft::Membership::new(vec![nodes.keys().copied().collect()], nodes).unwrap(),
+        )
     }
 
     fn request(store: &str, membership: Option<(u64, u64)>) -> ProbeRequest {
@@ -48,7 +50,7 @@ mod tests {
         assert!(!is_removed(&request("c", Some((3, 11))), &now), "it knows a later membership");
         assert!(!is_removed(&request("c", None), &now), "it has no log yet");
         assert!(
-            !is_removed(&request("c", Some((3, 9))), &EffectiveMembership::default()),
+            !is_removed(&request("c", Some((3, 9))), &StoredMembership::default()),
             "the asked member knows no membership"
         );
     }

@@ -85,13 +85,16 @@ pub(crate) fn role(metrics: &Metrics) -> &'static str {
     }
 }
 
+/// Nobody can be elected without the vote of the only voter. So it needs no lease.
+pub(crate) fn is_only_voter(metrics: &Metrics) -> bool {
+    metrics.membership_config.membership().voter_ids().eq([metrics.id])
+}
+
 /// Determines the status from openraft's metrics, whether a quorum has recently accepted this node as the leader, and the
 /// leader that was recently heard.
 pub(crate) fn decide(metrics: &Metrics, has_lease: bool, heard: Option<u64>, absence: Option<Absence>) -> RaftStatus {
     let stopped = metrics.running_state.as_ref().err();
-    // Nobody can be elected without the vote of the only voter. So it needs no lease.
-    let is_only_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
-    let confirmed = is_only_voter || has_lease || bug::is(Bug::LeaseWithoutQuorum);
+    let confirmed = is_only_voter(metrics) || has_lease || bug::is(Bug::LeaseWithoutQuorum);
     let leads =
         (stopped.is_none() && metrics.state == ServerState::Leader && confirmed).then_some(metrics.current_term);
     let leader =
@@ -120,7 +123,7 @@ mod tests {
 
     fn leader() -> Metrics {
         let member = |n: u64| (n, Member { address: format!("host{n}:1"), store: format!("s{n}") });
-        let members = openraft::Membership::new(vec![[1, 2, 3].into()], BTreeMap::from([1, 2, 3].map(member)));
+        let members = openraft::Membership::new(vec![[1, 2, 3].into()], BTreeMap::from([1, 2, 3].map(member))).unwrap();
         let mut metrics = Metrics::new_initial(1);
         metrics.state = ServerState::Leader;
         metrics.current_term = 4;
@@ -142,7 +145,7 @@ mod tests {
     fn only_a_single_voter_leads_without_a_lease() {
         let leads = |voters: Vec<BTreeSet<u64>>| {
             let nodes: BTreeMap<_, _> = [1, 2].map(|id| (id, Member::default())).into();
-            let members = StoredMembership::new(None, openraft::Membership::new(voters, nodes));
+            let members = StoredMembership::new(None, openraft::Membership::new(voters, nodes).unwrap());
             let metrics = Metrics { membership_config: members.into(), ..leader() };
             decide(&metrics, false, None, None).leads
         };
@@ -162,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_node_with_a_stopped_log_does_not_lead_and_reports_it() {
-        let metrics = Metrics { running_state: Err(openraft::error::Fatal::Panicked), ..leader() };
+        let metrics = Metrics { running_state: Err(openraft::errors::Fatal::Panicked), ..leader() };
         let status = decide(&metrics, true, None, None);
         assert_eq!(status.leads, None);
         assert!(status.trouble.expect("trouble").contains("restart"));

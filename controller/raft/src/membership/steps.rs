@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::v1::ProbeReply;
 
 use crate::types::settings::MEMBERS_MAX;
-use crate::types::{EffectiveMembership, Member};
+use crate::types::{Member, StoredMembership};
 
 /// One membership change.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,8 +52,8 @@ pub(crate) struct Members {
     pub is_unsettled: bool,
 }
 
-impl From<&EffectiveMembership> for Members {
-    fn from(effective: &EffectiveMembership) -> Self {
+impl From<&StoredMembership> for Members {
+    fn from(effective: &StoredMembership) -> Self {
         let membership = effective.membership();
         let configs = effective.membership().get_joint_config();
         Self {

@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use common::states::ControllerRole;
 use proto::v1::ProbeReply;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::RaftNode;
-use crate::peers::followers::is_quorum;
 use crate::types::{Membership, Metrics};
 
 /// How long a follower may take to apply what the leader has applied. It learns of a commit with the next heartbeat.
@@ -37,8 +36,7 @@ impl RaftNode {
         // A new leader knows what its predecessors have committed only once it has committed an entry itself.
         let has_caught_up =
             |own: &Metrics| own.last_applied.is_some_and(|last| last.leader_id.term >= term && last.index >= applied);
-        let mut metrics = self.0.raft.metrics();
-        timeout(APPLY_TIMEOUT, metrics.wait_for(has_caught_up)).await.ok()?.ok()?;
+        self.0.raft.wait(Some(APPLY_TIMEOUT)).metrics(has_caught_up, "the leader's entries").await.ok()?;
         Some(Confirmation { as_of, applied_by_all })
     }
 }
@@ -63,6 +61,11 @@ fn progress(members: &Membership, mut replies: BTreeMap<u64, ProbeReply>) -> Opt
     Some(Progress { term, applied: applied().max()?, applied_by_all })
 }
 
+/// Whether these nodes are a majority of the voters; during a membership change, of both sets of voters.
+fn is_quorum(members: &Membership, nodes: &BTreeSet<u64>) -> bool {
+    members.get_joint_config().iter().all(|voters| voters.intersection(nodes).count() > voters.len() / 2)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -71,7 +74,7 @@ mod tests {
     /// A reply is a node, its role, its term and its applied index. Node 5 responds with another store.
     fn of_five(replies: &[(u64, &str, u64, u64)]) -> Option<Progress> {
         let member = |id: u64| (id, Member { address: String::new(), store: id.to_string() });
-        let members = Membership::new(vec![(1..=5).collect()], BTreeMap::from_iter((1..=5).map(member)));
+        let members = Membership::new(vec![(1..=5).collect()], BTreeMap::from_iter((1..=5).map(member))).unwrap();
         let reply = |&(id, role, term, applied): &(u64, &str, u64, u64)| {
             (id, ProbeReply { store: (id % 5).to_string(), role: role.into(), term, applied, ..ProbeReply::default() })
         };

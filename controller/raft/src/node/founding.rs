@@ -6,7 +6,6 @@
 //! either; it waits until a fleet adds it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common::command;
@@ -58,9 +57,11 @@ pub(crate) async fn found(node: &Inner) {
 }
 
 /// Warns once if this node is the only initial member, but its fleet has grown. With an empty directory, it would ask nobody.
-pub(crate) async fn warn_if_outgrown(node: &Inner) -> Infallible {
+pub(crate) async fn warn_if_outgrown(node: &Inner) -> ! {
     let has_grown = |metrics: &Metrics| metrics.membership_config.nodes().count() > 1;
-    if node.settings.initial_members.len() == 1 && node.raft.metrics().wait_for(has_grown).await.is_ok() {
+    if node.settings.initial_members.len() == 1
+        && node.raft.wait(None).metrics(has_grown, "a second member").await.is_ok()
+    {
         warn!(
             "initial-members names only this controller, so it would create a second fleet if it lost its data directory: \
              list all controllers there, or remove the key"

@@ -5,9 +5,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use model::table::stored::OLDEST;
+use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use crate::log::Raft;
 use crate::log::proposer::RaftLog;
 use crate::membership::lag::LogHistory;
 use crate::membership::status::{Absence, RaftStatus};
@@ -19,8 +21,8 @@ use crate::storage::disk::Disk;
 use crate::storage::snapshot_file::SnapshotFile;
 use crate::storage::store_id::StoreId;
 use crate::storage::watched::Health;
+use crate::types::Metrics;
 use crate::types::settings::RaftSettings;
-use crate::types::{Metrics, Raft};
 
 pub(super) struct Inner {
     pub settings: RaftSettings,
@@ -50,7 +52,7 @@ pub(super) struct Inner {
 impl Inner {
     /// openraft's metrics. Cloned, because openraft blocks while a reference is held.
     pub fn metrics(&self) -> Metrics {
-        self.raft.metrics().borrow().clone()
+        self.raft.metrics().borrow_watched().clone()
     }
 
     /// The newest format in the data directory. A new member must support it.

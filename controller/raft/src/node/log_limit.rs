@@ -1,10 +1,9 @@
 //! Limits the size of the log in bytes, and monitors free disk space. openraft limits the number of entries
 //! (`RaftTuning`), but one entry can have a mebibyte.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::inner::Inner;
 use crate::storage::backend::access;
@@ -17,7 +16,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Inner {
     /// Makes a snapshot and purges the log up to it whenever the log is too large.
-    pub async fn limit_log(&self) -> Infallible {
+    pub async fn limit_log(&self) -> ! {
         loop {
             sleep(INTERVAL).await;
             let Some(disk) = self.disk.upgrade() else { continue };
@@ -29,9 +28,8 @@ impl Inner {
             let applied = self.metrics().last_applied;
             // These calls fail only after the log has stopped, which also ends the whole node.
             let _ = self.raft.trigger().snapshot().await;
-            let mut shown = self.raft.metrics();
-            let made = shown.wait_for(|metrics| metrics.snapshot >= applied);
-            let is_made = timeout(SNAPSHOT_TIMEOUT, made).await.is_ok_and(|seen| seen.is_ok());
+            let wait = self.raft.wait(Some(SNAPSHOT_TIMEOUT));
+            let is_made = wait.metrics(|metrics| metrics.snapshot >= applied, "a snapshot").await.is_ok();
             if let Some(applied) = applied.filter(|_| is_made) {
                 let _ = self.raft.trigger().purge_log(applied.index).await;
             }

@@ -1,13 +1,12 @@
 //! Changes the fleet's members one step at a time, and asks them for their status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::states::ControllerRole;
 use model::command_log::ProposeError;
-use openraft::error::{ChangeMembershipError, ClientWriteError, Fatal, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, Fatal, RaftError};
 use openraft::{ChangeMembers, ServerState};
 use proto::v1::ProbeReply;
 use proto::wire::reason;
@@ -23,7 +22,7 @@ use crate::membership::status::ControllerView;
 use crate::membership::steps::{MemberStep, Members, ProbeResult, Refused};
 use crate::peers::network::REQUEST_TIMEOUT;
 use crate::storage::data_dir::mistaken_for;
-use crate::types::{Member, Metrics};
+use crate::types::{Member, Metrics, Types};
 
 /// How long a promotion waits for a learner to catch up. A learner that needs longer would also fall behind as a voter.
 const CATCH_UP: Duration = Duration::from_secs(1);
@@ -192,13 +191,12 @@ impl RaftNode {
 
 #[cfg(test)]
 impl RaftNode {
-    /// Starts to give a learner a vote, like a leader that is lost halfway.
-    pub(crate) fn leave_half_done(&self, id: u64) {
-        use futures_util::FutureExt;
-        // openraft proposes the joint configuration at the first poll, and the final one at the first poll after the
-        // joint one is committed. There is no second poll here.
-        let change = self.0.raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id])), true);
-        assert!(change.now_or_never().is_none(), "the first half waits for the learner");
+    /// Commits the joint configuration that gives a learner a vote, like a leader that is lost halfway.
+    pub(crate) async fn leave_half_done(&self, id: u64) {
+        let now = self.0.members().await.unwrap();
+        let voters = vec![now.voters.clone(), &now.voters | &BTreeSet::from([id])];
+        let joint = crate::types::Membership::new(voters, now.nodes).unwrap();
+        self.0.raft.append_membership(joint, openraft::EntryPayload::Blank, []).await.unwrap();
     }
 
     pub(crate) fn is_half_done(&self) -> bool {
@@ -244,7 +242,7 @@ impl Inner {
 
     /// Completes interrupted changes whenever this node leads. Until then decisions need a majority of both sets of
     /// voters.
-    pub async fn settle_members(&self) -> Infallible {
+    pub async fn settle_members(&self) -> ! {
         loop {
             sleep(SETTLE_INTERVAL).await;
             let Ok(_alone) = self.changing.try_lock() else { continue };
@@ -260,7 +258,7 @@ impl Inner {
     }
 
     /// Keeps `log_history` up to date.
-    pub async fn sample_log(&self) -> Infallible {
+    pub async fn sample_log(&self) -> ! {
         loop {
             let metrics = self.metrics();
             let last_index = metrics.last_log_index.filter(|_| metrics.state == ServerState::Leader);
@@ -281,15 +279,15 @@ impl Inner {
         member.map_or(0, |member| self.network.target(id, member).follower().snapshot_bytes)
     }
 
-    async fn members(&self) -> Result<Members, Fatal<u64>> {
+    async fn members(&self) -> Result<Members, Fatal<Types>> {
         self.raft.with_raft_state(|state| Members::from(&**state.membership_state.effective())).await
     }
 
     /// Waits until the log up to `last` is replicated to a member. After a timeout, returns the last replicated index.
     async fn wait_until_sent(&self, id: u64, last: Option<u64>) -> Result<(), Option<u64>> {
-        let mut shown = self.raft.metrics();
-        let reached = timeout(CATCH_UP, shown.wait_for(|metrics| matched(metrics, id) >= last)).await;
-        if reached.is_ok_and(|seen| seen.is_ok()) { Ok(()) } else { Err(matched(&self.metrics(), id)) }
+        let wait = self.raft.wait(Some(CATCH_UP));
+        let reached = wait.metrics(|metrics| matched(metrics, id) >= last, "replication").await;
+        reached.map(drop).map_err(|_| matched(&self.metrics(), id))
     }
 
     /// Commits a membership change. A node that loses its vote stays a learner.
@@ -300,15 +298,12 @@ impl Inner {
             Err(_) => return Err(no_response()),
         };
         match error {
-            RaftError::APIError(ClientWriteError::ForwardToLeader(_)) | RaftError::Fatal(_) => {
-                Err(ProposeError::NotLeader)
+            RaftError::APIError(ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_))
+            | RaftError::Fatal(_) => Err(ProposeError::NotLeader),
+            RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_))) => {
+                Err(ProposeError::Unknown("the previous change is not committed yet".to_owned()))
             }
-            RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => Err(match error {
-                ChangeMembershipError::InProgress(_) => {
-                    ProposeError::Unknown("the previous change is not committed yet".to_owned())
-                }
-                error => ProposeError::Unknown(error.to_string()),
-            }),
+            RaftError::APIError(error) => Err(ProposeError::Unknown(error.to_string())),
         }
     }
 }
@@ -318,6 +313,6 @@ fn matched(metrics: &Metrics, id: u64) -> Option<u64> {
     metrics.replication.as_ref()?.get(&id)?.map(|last| last.index)
 }
 
-fn stopped(error: Fatal<u64>) -> Refused {
+fn stopped(error: Fatal<Types>) -> Refused {
     Refused(format!("the log has stopped: {error}"))
 }

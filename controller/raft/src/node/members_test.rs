@@ -233,7 +233,7 @@ async fn the_leader_completes_an_interrupted_change_of_voters() {
     nodes[&leader(&nodes).await].propose(Command::BeginLeadership).await.unwrap();
     step(&fleet, &nodes, Goal::Add(2)).await.unwrap();
     until("it is sent the log", || nodes[&2].table().controller_epoch().0 > 0).await;
-    nodes[&1].node.leave_half_done(2);
+    nodes[&1].node.leave_half_done(2).await;
     until("it is finished", || nodes[&1].node.voters() == 2 && !nodes[&1].node.is_half_done()).await;
     write(&nodes, 0).await;
     assert_eq!(clusters(&nodes[&1].table()), 1);

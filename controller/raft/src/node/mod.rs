@@ -1,8 +1,8 @@
 //! One node of the replicated log.
 
 mod confirmation;
+mod connections;
 mod founding;
-mod heartbeats;
 mod inner;
 mod log_limit;
 #[cfg(test)]
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use model::command_log::{CommandLog, ProposeError};
 use model::table::stored::{NEWEST, PREVIOUS, Unreadable};
-use openraft::{Config, SnapshotPolicy};
+use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use proto::MESSAGE_BYTES_MAX;
 use proto::v1::raft_server::RaftServer;
 use proto::wire::Wire;
@@ -32,18 +32,18 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::backup::Backup;
+use crate::log::Raft;
 use crate::log::log_store::LogStore;
 use crate::log::proposer::RaftLog;
 use crate::log::state_machine::StateMachine;
 use crate::log::table::Table;
 use crate::membership::status::{ControllerView, RaftStatus};
 use crate::peers::heard::Heard;
-use crate::peers::network::{Network, TRANSFER_TIMEOUT};
+use crate::peers::network::Network;
 use crate::peers::service::PeerService;
 use crate::storage::backend::Storage;
 use crate::storage::data_dir::DataDir;
 use crate::types::settings::{OpenError, RaftSettings, RaftTuning};
-use crate::types::{Raft, TRANSFER_BYTES};
 use inner::Inner;
 
 pub use confirmation::Confirmation;
@@ -139,12 +139,11 @@ impl RaftNode {
         let storage = Arc::downgrade(&disk.storage);
         let log = Arc::downgrade(&disk);
         let snapshot = Arc::downgrade(&file);
-        let machine =
-            StateMachine::new(table.clone(), file.clone(), node, held).map_err(|error| failed(error.to_string()))?;
+        let machine = StateMachine::new(table.clone(), file, node, held).map_err(|error| failed(error.to_string()))?;
         let network = Network::new(own.clone(), wire.clone());
         let acts_for = tuning.acts_for;
         let config = Arc::new(config(tuning).validate().map_err(|error| failed(error.to_string()))?);
-        let raft = Raft::new(node, config, network.clone(), LogStore::new(disk, file), machine)
+        let raft = Raft::new(node, config, network.clone(), LogStore::new(disk), machine)
             .await
             .map_err(|error| failed(error.to_string()))?;
         network.watch_metrics(raft.metrics());
@@ -198,13 +197,12 @@ impl RaftNode {
         let run = async {
             tokio::select! {
                 () = self.0.watch_status() => {}
-                never = belong => match never {},
-                never = founding::warn_if_outgrown(&self.0) => match never {},
-                never = self.0.settle_members() => match never {},
-                never = self.0.send_heartbeats() => match never {},
-                never = self.0.keep_connected() => match never {},
-                never = self.0.sample_log() => match never {},
-                never = self.0.limit_log() => match never {},
+                never = belong => never,
+                never = founding::warn_if_outgrown(&self.0) => never,
+                never = self.0.settle_members() => never,
+                never = self.0.keep_connected() => never,
+                never = self.0.sample_log() => never,
+                never = self.0.limit_log() => never,
             }
         };
         shutdown.run_until_cancelled(run).await;
@@ -234,11 +232,10 @@ impl RaftNode {
     /// Returns when the local table contains every change that was acknowledged before the call.
     ///
     /// # Errors
-    /// `NotLeader` if this node does not lead, cannot reach a quorum within a second, or has not committed anything in
-    /// its term since it started. A leader that restarted within its term does not know which entries were committed.
+    /// `NotLeader` if this node does not lead, or cannot reach a quorum within a second.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
-        match timeout(LINEARIZE_TIMEOUT, self.0.confirm_read()).await {
-            Ok(true) => Ok(()),
+        match timeout(LINEARIZE_TIMEOUT, self.0.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
+            Ok(Ok(_)) => Ok(()),
             _ => Err(ProposeError::NotLeader),
         }
     }
@@ -309,13 +306,11 @@ impl RaftNode {
 fn config(RaftTuning { snapshot_entries, keep_entries, election_ms, .. }: RaftTuning) -> Config {
     Config {
         cluster_name: "replisome".to_owned(),
-        // Also the resolution of the election timer and the timeout of an append. A larger value would delay every
-        // election, so `peers` and `heartbeats` handle slow links outside of openraft.
-        heartbeat_interval: 100,
+        heartbeat_interval: 150,
         election_timeout_min: election_ms.start,
         election_timeout_max: election_ms.end,
-        install_snapshot_timeout: TRANSFER_TIMEOUT.as_secs() * 1_000,
-        snapshot_max_chunk_size: TRANSFER_BYTES as u64,
+        // A restarted leader would request votes at once, and depose the one that was elected meanwhile.
+        enable_leader_restore: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
         max_in_snapshot_log_to_keep: keep_entries,
         ..Config::default()

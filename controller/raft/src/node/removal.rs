@@ -6,7 +6,6 @@
 //! about it yet.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common::command;
@@ -21,7 +20,7 @@ use crate::types::LogId;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Asks the other members while this node hears no leader. If it was removed, it reports this and requests no votes.
-pub(crate) async fn watch(node: &Inner) -> Infallible {
+pub(crate) async fn watch(node: &Inner) -> ! {
     loop {
         let has_leader = node.heard.recent_leader().is_some() || node.status.borrow().leads.is_some();
         let known = node.absence.borrow().clone();

@@ -2,29 +2,32 @@
 
 use std::time::Duration;
 
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use tracing::{info, warn};
 
 use super::inner::Inner;
-use crate::membership::status::{Absence, RaftStatus, decide};
+use crate::membership::status::{Absence, RaftStatus, decide, is_only_voter};
 use crate::storage::data_dir::mistaken_for;
 
 /// How often the status is updated while openraft's metrics do not change.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 impl Inner {
-    /// Updates the status after each change of openraft's metrics or of the lease, and periodically. Ends with openraft.
+    /// Updates the status after each change of openraft's metrics, and periodically. Ends with openraft.
     pub async fn watch_status(&self) {
         let mut shown = self.raft.metrics();
-        let mut followers = self.network.followers();
         let mut tick = interval(INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let metrics = shown.borrow_and_update().clone();
             let now = Instant::now();
-            let membership = metrics.membership_config.membership();
-            let acked_at =
-                followers.borrow_and_update().quorum_acked_at(membership, metrics.id, metrics.current_term, now);
+            let acked_at = if is_only_voter(&metrics) {
+                Some(now)
+            } else {
+                metrics.last_quorum_acked.map(|at| now - at.elapsed())
+            };
             let lease_end = acked_at.map(|at| at + self.acts_for).filter(|end| *end > now);
             let status = decide(&metrics, lease_end.is_some(), self.heard.recent_leader(), self.absence());
             self.log.set_lease_end(status.leads.and(lease_end));
@@ -32,7 +35,6 @@ impl Inner {
             tokio::select! {
                 // Wake up exactly then, because another leader may act immediately afterwards.
                 () = sleep_until(lease_end.unwrap_or(now)), if lease_end.is_some() => {}
-                _ = followers.changed(), if lease_end.is_none() => {}
                 changed = shown.changed() => {
                     if changed.is_err() {
                         return;

@@ -1,9 +1,10 @@
-//! Requests between controllers: `peer` takes them from openraft, `network` sends them, `service` receives them, and
-//! `append` converts log entries in them. `followers` remembers recent responses, and `heard` recent requests.
+//! Requests between controllers: `peer` takes them from openraft, `network` sends them, and `service` receives them.
+//! `messages`, `append` and `chunks` define their payloads, and `heard` remembers recent requests.
 
 pub mod append;
-pub mod followers;
+mod chunks;
 pub mod heard;
+pub mod messages;
 pub mod network;
 mod peer;
 pub mod service;

@@ -3,16 +3,13 @@
 //! Each peer has two connections, so that heartbeats, votes and probes never wait behind a large request.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use openraft::error::{Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
-    VoteResponse,
-};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{NetworkError, RPCError, Unreachable};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
 use proto::MESSAGE_BYTES_MAX;
 use proto::v1::raft_client::RaftClient;
@@ -21,16 +18,15 @@ use proto::wire::{self, CONNECT_TIMEOUT, Wire};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tracing::{info, warn};
 
 use super::append;
-use super::followers::{Follower, Followers};
+use super::messages::{AppendResponse, Chunk, Reply, VoteRequest, VoteResponse};
 use crate::storage::store_id::StoreId;
-use crate::types::{FORMAT, Member, Metrics, Types};
+use crate::types::{FORMAT, Member, MetricsReceiver, Types, Vote};
 
 /// The timeout of a request without entries, including a new connection.
 pub(crate) const REQUEST_TIMEOUT: Duration = CONNECT_TIMEOUT.saturating_add(Duration::from_secs(1));
@@ -44,11 +40,11 @@ const KEEPALIVE: Duration = Duration::from_secs(2);
 /// A peer that fails for longer than this is logged.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
 
-pub(crate) type RpcResult<T, E = Infallible> = Result<T, RPCError<u64, Member, RaftError<u64, E>>>;
+pub(crate) type RpcResult<T> = Result<T, RPCError<Types>>;
 type Clients = BTreeMap<(String, Connection), RaftClient<Channel>>;
 
 /// The connections to peers. Clones share them.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Network {
     /// Runs the connections, whichever task first needs one.
     pub runtime: Handle,
@@ -56,16 +52,27 @@ pub(crate) struct Network {
     wire: Arc<dyn Wire>,
     clients: Arc<Mutex<Clients>>,
     failing: Arc<Mutex<BTreeMap<u64, Failing>>>,
-    followers: watch::Sender<Followers>,
+    /// By store id, because a node id can return with another store.
+    followers: Arc<Mutex<BTreeMap<String, Follower>>>,
     is_muted: Arc<AtomicBool>,
     /// Set once openraft runs.
-    metrics: Arc<OnceLock<watch::Receiver<Metrics>>>,
+    metrics: Arc<OnceLock<MetricsReceiver>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Connection {
     Control,
     Bulk,
+}
+
+/// What a leader knows about a peer from its responses.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Follower {
+    has_responded: bool,
+    /// Whether it refused the last entries or snapshot, for example because it does not support their format.
+    pub refuses_data: bool,
+    /// How much of a snapshot it has received; 0 once that is complete.
+    pub snapshot_bytes: u64,
 }
 
 /// When a peer started to fail, and whether this was logged.
@@ -83,15 +90,15 @@ impl Network {
             wire,
             clients: Arc::default(),
             failing: Arc::default(),
-            followers: watch::Sender::default(),
+            followers: Arc::default(),
             is_muted: Arc::default(),
             metrics: Arc::default(),
         }
     }
 
     /// Supplies the membership. No append request is sent before this call.
-    pub fn watch_metrics(&self, metrics: watch::Receiver<Metrics>) {
-        self.metrics.set(metrics).expect("a network belongs to one node");
+    pub fn watch_metrics(&self, metrics: MetricsReceiver) {
+        assert!(self.metrics.set(metrics).is_ok(), "a network belongs to one node");
     }
 
     pub fn set_muted(&self, is_muted: bool) {
@@ -100,10 +107,6 @@ impl Network {
 
     pub fn target(&self, id: u64, member: &Member) -> Target {
         Target { network: self.clone(), id, member: member.clone() }
-    }
-
-    pub fn followers(&self) -> watch::Receiver<Followers> {
-        self.followers.subscribe()
     }
 
     /// Requests the status of the controller at an address, and waits for at most `limit`.
@@ -163,10 +166,9 @@ impl Network {
 }
 
 /// The receiver of requests: a peer, as stored in the membership.
-#[derive(Clone, Debug)]
 pub(crate) struct Target {
     network: Network,
-    pub id: u64,
+    id: u64,
     member: Member,
 }
 
@@ -181,17 +183,17 @@ enum Rpc {
 
 impl Target {
     pub fn follower(&self) -> Follower {
-        self.network.followers.borrow().get(&self.member)
+        self.network.followers.lock().get(&self.member.store).copied().unwrap_or_default()
     }
 
     /// Whether the entry that added this peer is committed. Until then an election can drop that entry, so the peer
     /// must stay empty: a controller with a log or a vote cannot be added again.
     fn is_admitted(&self) -> bool {
-        if self.follower().has_acked() {
+        if self.follower().has_responded {
             return true;
         }
         let Some(metrics) = self.network.metrics.get() else { return false };
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let is_member = membership.get_node(&self.id) == Some(&self.member);
         let is_voter = membership.voter_ids().any(|voter| voter == self.id);
@@ -199,52 +201,38 @@ impl Target {
         is_member && (is_voter || is_committed)
     }
 
-    pub async fn append(self, request: AppendEntriesRequest<Types>) -> RpcResult<AppendEntriesResponse<u64>> {
+    pub async fn append(&self, request: &AppendEntriesRequest<Types>) -> RpcResult<AppendResult<Types>> {
         if !self.is_admitted() {
-            let status = Status::unavailable("its admission to the fleet is not committed yet");
-            return Err(RPCError::Unreachable(Unreachable::new(&status)));
+            return Err(unreachable("its admission to the fleet is not committed yet"));
         }
-        let sent_at = Instant::now();
         let rpc = if request.entries.is_empty() { Rpc::Heartbeat } else { Rpc::Append };
-        if matches!(rpc, Rpc::Heartbeat) {
-            self.update(|follower| follower.heartbeat_sent_at = Some(sent_at));
-        }
-        let response = self.call(rpc, append::encode(&request)).await?;
-        match response {
-            AppendEntriesResponse::HigherVote(vote) => self.update(|follower| follower.higher_vote = Some(vote)),
-            // A follower that reports a conflict has accepted the leader, too.
-            _ => self.update(|follower| follower.record_ack(request.vote.leader_id.term, sent_at)),
-        }
-        Ok(response)
+        let response: AppendResponse = self.call(rpc, append::encode(request)).await?;
+        self.update(|follower| follower.has_responded = true);
+        let result = response.into_result(request.prev_log_id, request.last_log_id());
+        result.ok_or_else(|| unreachable("its response does not match the request"))
     }
 
-    pub async fn install_snapshot(
-        &self,
-        request: InstallSnapshotRequest<Types>,
-    ) -> RpcResult<InstallSnapshotResponse<u64>, InstallSnapshotError> {
-        // The first part begins with the format of the table.
-        let format = if request.offset == 0 { request.data.first().copied().unwrap_or(FORMAT) } else { FORMAT };
-        let response = self.call(Rpc::InstallSnapshot, (format, payload(&request))).await?;
-        let received = if request.done { 0 } else { request.offset + request.data.len() as u64 };
+    /// Returns the vote of the peer.
+    pub async fn send_chunk(&self, chunk: &Chunk) -> RpcResult<Vote> {
+        // The first chunk begins with the format of the table.
+        let format = if chunk.offset == 0 { chunk.data.first().copied().unwrap_or(FORMAT) } else { FORMAT };
+        let vote = self.call(Rpc::InstallSnapshot, (format, payload(chunk))).await?;
+        let received = if chunk.is_last { 0 } else { chunk.offset + chunk.data.len() as u64 };
         self.update(|follower| follower.snapshot_bytes = received);
-        Ok(response)
+        Ok(vote)
     }
 
-    pub async fn vote(self, request: VoteRequest<u64>) -> RpcResult<VoteResponse<u64>> {
-        self.call(Rpc::Vote, (FORMAT, payload(&request))).await
+    pub async fn vote(&self, request: &VoteRequest) -> RpcResult<VoteResponse> {
+        self.call(Rpc::Vote, (FORMAT, payload(request))).await
     }
 
     fn update(&self, change: impl FnOnce(&mut Follower)) {
-        self.network.followers.send_modify(|followers| change(followers.get_mut(&self.member)));
+        change(self.network.followers.lock().entry(self.member.store.clone()).or_default());
     }
 
-    async fn call<A, E>(&self, rpc: Rpc, request: (u8, Vec<u8>)) -> RpcResult<A, E>
-    where
-        A: DeserializeOwned,
-        E: Error + DeserializeOwned,
-    {
+    async fn call<A: DeserializeOwned>(&self, rpc: Rpc, request: (u8, Vec<u8>)) -> RpcResult<A> {
         if self.network.is_muted.load(Ordering::Relaxed) {
-            return Err(RPCError::Unreachable(Unreachable::new(&Status::unavailable("this controller is muted"))));
+            return Err(unreachable("this controller is muted"));
         }
         let sent_at = Instant::now();
         let has_data = matches!(rpc, Rpc::Append | Rpc::InstallSnapshot);
@@ -260,9 +248,9 @@ impl Target {
             Code::Unavailable | Code::FailedPrecondition => RPCError::Unreachable(Unreachable::new(&status)),
             _ => RPCError::Network(NetworkError::new(&status)),
         })?;
-        let response: Result<A, RaftError<u64, E>> =
+        let response: Reply<A> =
             postcard::from_bytes(&payload).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
+        response.map_err(|error| RPCError::Network(NetworkError::new(&error)))
     }
 
     async fn send(&self, rpc: Rpc, (format, payload): (u8, Vec<u8>)) -> Result<Vec<u8>, Status> {
@@ -286,10 +274,15 @@ impl Target {
     }
 }
 
+/// An error after which openraft backs off.
+pub(crate) fn unreachable(why: &str) -> RPCError<Types> {
+    RPCError::Unreachable(Unreachable::from_string(why))
+}
+
 fn timed_out(limit: Duration) -> Status {
     Status::unavailable(format!("no response within {} s", limit.as_secs()))
 }
 
 fn payload(request: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(request).expect("openraft's requests without commands can be encoded")
+    postcard::to_vec(request).expect("requests without commands can be encoded")
 }

@@ -1,11 +1,12 @@
 //! Receives requests from peers, checks the stores of both sides, and passes them to openraft.
 
-use std::error::Error;
 use std::sync::Arc;
 
 use model::table::stored::NEWEST;
-use openraft::error::{Fatal, RaftError};
-use openraft::raft::AppendEntriesResponse;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::RaftError;
+use openraft::raft::VoteRequest;
+use parking_lot::Mutex;
 use proto::v1::raft_server::Raft as RaftApi;
 use proto::v1::{ProbeReply, ProbeRequest, RaftReply, RaftRequest};
 use proto::wire::Wire;
@@ -14,12 +15,15 @@ use serde::de::DeserializeOwned;
 use tonic::{Request, Response, Status};
 
 use super::append;
+use super::chunks::Incoming;
 use super::heard::Heard;
+use super::messages::{self, AppendResponse, Chunk, Reply, VoteResponse};
+use crate::log::Raft;
 use crate::membership::removal;
 use crate::membership::status::role;
 use crate::storage::store_id::StoreId;
 use crate::storage::watched::Health;
-use crate::types::{FORMAT, Raft};
+use crate::types::{FORMAT, Types};
 
 /// The gRPC service for peers.
 #[derive(Clone)]
@@ -30,6 +34,7 @@ pub struct PeerService {
     heard: Arc<Heard>,
     health: Arc<Health>,
     wire: Arc<dyn Wire>,
+    incoming: Arc<Mutex<Incoming>>,
 }
 
 impl PeerService {
@@ -41,16 +46,15 @@ impl PeerService {
         health: Arc<Health>,
         wire: Arc<dyn Wire>,
     ) -> Self {
-        Self { own, advertise, raft, heard, health, wire }
+        Self { own, advertise, raft, heard, health, wire, incoming: Arc::default() }
     }
 
     /// The status of this node, as the response to a probe.
     pub(crate) async fn who(&self, request: &ProbeRequest) -> Result<ProbeReply, Status> {
-        let stopped = |error: Fatal<u64>| Status::unavailable(error.to_string());
         let empty = !self.raft.is_initialized().await.map_err(stopped)?;
         let committed = self.raft.with_raft_state(|state| state.membership_state.committed().clone());
         let committed = committed.await.map_err(stopped)?;
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         Ok(ProbeReply {
             node: self.own.node,
             store: self.own.store.clone(),
@@ -96,7 +100,7 @@ impl PeerService {
             );
             return Err(Status::failed_precondition(text));
         }
-        let membership = self.raft.metrics().borrow().membership_config.clone();
+        let membership = self.raft.metrics().borrow_watched().membership_config.clone();
         if let Some(known) = membership.membership().get_node(&request.from_node)
             && known.store != request.from_store
         {
@@ -110,14 +114,13 @@ impl PeerService {
     }
 }
 
-/// Encodes openraft's response. A node whose log has stopped responds like an unreachable one.
-fn response<A: Serialize, E: Error + Serialize>(
-    response: Result<A, RaftError<u64, E>>,
-) -> Result<Response<RaftReply>, Status> {
-    if let Err(RaftError::Fatal(fatal)) = &response {
-        return Err(Status::unavailable(format!("the log has stopped: {fatal}")));
-    }
-    let payload = postcard::to_stdvec(&response).map_err(|error| Status::internal(error.to_string()))?;
+/// A node whose log has stopped responds like an unreachable one.
+fn stopped(error: impl Into<RaftError<Types>>) -> Status {
+    Status::unavailable(format!("the log has stopped: {}", error.into()))
+}
+
+fn response<A: Serialize>(reply: Reply<A>) -> Result<Response<RaftReply>, Status> {
+    let payload = postcard::to_vec(&reply).map_err(|error| Status::internal(error.to_string()))?;
     Ok(Response::new(RaftReply { payload }))
 }
 
@@ -128,19 +131,35 @@ impl RaftApi for PeerService {
         self.check(&request)?;
         let append =
             append::decode(&request).map_err(|error| Status::failed_precondition(format!("payload: {error}")))?;
-        let result = self.raft.append_entries(append).await;
-        if !matches!(result, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
+        let result = AppendResponse::from(self.raft.append_entries(append).await.map_err(stopped)?);
+        if !matches!(result, AppendResponse::HigherVote(_)) {
             self.heard.leader(request.from_node);
         }
-        response(result)
+        response(Ok(result))
     }
 
     async fn vote(&self, request: Request<RaftRequest>) -> Result<Response<RaftReply>, Status> {
-        response(self.raft.vote(self.accept(request.get_ref())?).await)
+        let messages::VoteRequest { vote, last_log_id } = self.accept(request.get_ref())?;
+        let result = self.raft.vote(VoteRequest::new(vote, last_log_id)).await.map_err(stopped)?;
+        response(Ok(VoteResponse {
+            vote: result.vote,
+            is_granted: result.vote_granted,
+            last_log_id: result.last_log_id,
+        }))
     }
 
     async fn install_snapshot(&self, request: Request<RaftRequest>) -> Result<Response<RaftReply>, Status> {
-        response(self.raft.install_snapshot(self.accept(request.get_ref())?).await)
+        let chunk: Chunk = self.accept(request.get_ref())?;
+        let (leaders_vote, own_vote) = (chunk.vote, self.raft.metrics().borrow_watched().vote);
+        // A deposed leader must not disturb the transfer of its successor.
+        let added = if own_vote > leaders_vote { Ok(None) } else { self.incoming.lock().add(chunk) };
+        response(match added {
+            Ok(Some(snapshot)) => {
+                Ok(self.raft.install_full_snapshot(leaders_vote, snapshot).await.map_err(stopped)?.vote)
+            }
+            Ok(None) => Ok(own_vote),
+            Err(unexpected) => Err(unexpected),
+        })
     }
 
     async fn probe(&self, request: Request<ProbeRequest>) -> Result<Response<ProbeReply>, Status> {

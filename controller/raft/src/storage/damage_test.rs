@@ -15,7 +15,7 @@ use proptest::sample::Index;
 use super::data_dir::DataDir;
 use super::repair::repair;
 use super::repair_test::contents;
-use super::store_test::{at, entry, indexes, parts};
+use super::store_test::{at, committed, entry, indexes, parts};
 use crate::types::Vote;
 use crate::types::settings::OpenError;
 
@@ -34,7 +34,7 @@ static USED: LazyLock<BTreeMap<PathBuf, Vec<u8>>> = LazyLock::new(|| {
     let (_, mut machine) = parts(data);
     let runtime = tokio::runtime::Builder::new_multi_thread().build().unwrap();
     runtime.block_on(async {
-        machine.apply((0..=HELD).map(|index| entry(index, 500))).await.unwrap();
+        machine.apply(committed((0..=HELD).map(|index| entry(index, 500)))).await.unwrap();
         machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     });
     drop(machine);

@@ -1,12 +1,14 @@
 //! Tests the data directory with openraft's own test suite, and the errors for unusable directories.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
+use futures_util::{Stream, stream};
 use model::table::{Command, Envelope};
-use openraft::storage::RaftStateMachine;
-use openraft::testing::{StoreBuilder, Suite, blank_ent};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::testing::blank_ent;
+use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{RaftSnapshotBuilder, StorageError};
 use tempfile::TempDir;
 
@@ -19,10 +21,17 @@ use crate::log::table::Table;
 use crate::types::settings::OpenError;
 use crate::types::{Batch, Entry, LogId, Types, Vote};
 
+/// The entries as a follower's state machine gets them.
+pub(crate) fn committed(
+    entries: impl IntoIterator<Item = Entry>,
+) -> impl Stream<Item = io::Result<EntryResponder<Types>>> + Unpin {
+    stream::iter(Vec::from_iter(entries.into_iter().map(|entry| Ok((entry, None)))))
+}
+
 struct Builder;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
-    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<u64>> {
+    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
         let (store, machine) = parts(open(dir.path(), 1).unwrap());
         Ok((dir, store, machine))
@@ -34,10 +43,9 @@ fn open(dir: &Path, node: u64) -> Result<DataDir, OpenError> {
 }
 
 pub(crate) fn parts(data: DataDir) -> (LogStore, StateMachine) {
-    let file = Arc::new(data.file);
     let table = Arc::new(Table::empty(true));
-    let machine = StateMachine::new(table, file.clone(), data.id.node, data.held).unwrap();
-    (LogStore::new(Arc::new(data.disk), file), machine)
+    let machine = StateMachine::new(table, Arc::new(data.file), data.id.node, data.held).unwrap();
+    (LogStore::new(Arc::new(data.disk)), machine)
 }
 
 fn refusal(dir: &Path, node: u64) -> String {
@@ -48,7 +56,10 @@ fn refusal(dir: &Path, node: u64) -> String {
 pub(crate) fn entry(index: u64, bytes: usize) -> Entry {
     let command = Command::BeginLeadership;
     let envelope = Envelope { request: None, actor: "x".repeat(bytes), address: None, time_ms: 0, command };
-    Entry { payload: openraft::EntryPayload::Normal(Batch::new(vec![envelope])), ..blank_ent(1, 1, index) }
+    Entry {
+        payload: openraft::EntryPayload::Normal(Batch { envelopes: vec![envelope] }),
+        ..blank_ent::<Types>(1, 1, index)
+    }
 }
 
 pub(crate) fn at(index: u64) -> LogId {
@@ -68,9 +79,9 @@ pub(crate) fn used() -> TempDir {
     dir
 }
 
-#[test]
-fn the_store_passes_openrafts_own_suite() {
-    Suite::test_all(Builder).unwrap();
+#[tokio::test]
+async fn the_store_passes_openrafts_own_suite() {
+    Suite::test_all(Builder).await.unwrap();
 }
 
 #[test]
@@ -144,7 +155,7 @@ fn an_incomplete_directory_is_refused_with_the_fix() {
 async fn a_snapshot_survives_and_a_torn_one_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let (_, mut machine) = parts(open(dir.path(), 1).unwrap());
-    machine.apply((0..3).map(|index| entry(index, 10))).await.unwrap();
+    machine.apply(committed((0..3).map(|index| entry(index, 10)))).await.unwrap();
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     drop(machine);
 
@@ -163,7 +174,7 @@ async fn a_snapshot_survives_and_a_torn_one_is_ignored() {
 async fn a_damaged_snapshot_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let (_, mut machine) = parts(open(dir.path(), 1).unwrap());
-    machine.apply([entry(0, 10)]).await.unwrap();
+    machine.apply(committed([entry(0, 10)])).await.unwrap();
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     drop(machine);
     let path = dir.path().join("table.snapshot");

@@ -2,13 +2,12 @@
 
 pub mod settings;
 
-use std::io::{self, Cursor};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fmt, io};
 
 use model::table::stored::{self, Unreadable};
 use model::table::{Envelope, Outcome, Rejection};
 use openraft::EntryPayload;
+use openraft::type_config::alias;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer, ser};
 
@@ -19,31 +18,26 @@ openraft::declare_raft_types!(
         R = Vec<Result<Outcome, Rejection>>,
         NodeId = u64,
         Node = Member,
-        Entry = openraft::Entry<Types>,
-        SnapshotData = Cursor<Vec<u8>>,
-        Responder = openraft::impls::OneshotResponder<Types>,
-        AsyncRuntime = openraft::TokioRuntime,
 );
 
-pub(crate) type Raft = openraft::Raft<Types>;
-pub(crate) type Entry = openraft::Entry<Types>;
+pub(crate) type Entry = alias::EntryOf<Types>;
 /// The position of an entry: term, leader and index.
-pub(crate) type LogId = openraft::LogId<u64>;
+pub(crate) type LogId = alias::LogIdOf<Types>;
+pub(crate) type LeaderId = alias::CommittedLeaderIdOf<Types>;
 /// The last vote of this node.
-pub(crate) type Vote = openraft::Vote<u64>;
+pub(crate) type Vote = alias::VoteOf<Types>;
 /// The last entry and the membership that a snapshot covers.
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, Member>;
-/// A stored snapshot: its metadata and the encoded table.
+pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<Types>;
+/// The metadata and the encoded table.
+pub(crate) type Snapshot = alias::SnapshotOf<Types, Vec<u8>>;
+/// The stored form of a snapshot.
 pub(crate) type StoredSnapshot = (SnapshotMeta, Vec<u8>);
 /// The voters and the learners.
 pub(crate) type Membership = openraft::Membership<u64, Member>;
 /// A membership and the log entry that set it.
-pub(crate) type StoredMembership = openraft::StoredMembership<u64, Member>;
-/// The membership that openraft currently uses.
-pub(crate) type EffectiveMembership = openraft::EffectiveMembership<u64, Member>;
-/// An error of the disk. It stops openraft permanently.
-pub(crate) type StorageError = openraft::StorageError<u64>;
-pub(crate) type Metrics = openraft::RaftMetrics<u64, Member>;
+pub(crate) type StoredMembership = alias::StoredMembershipOf<Types>;
+pub(crate) type Metrics = openraft::RaftMetrics<Types>;
+pub(crate) type MetricsReceiver = alias::WatchReceiverOf<Types, Metrics>;
 
 /// The size of a snapshot's chunks, and that at which an append request takes no further entry. At 10 Mbit/s, this
 /// delays heartbeats on the same link by 160 ms, and still uses over a third of a link with a round trip of 250 ms.
@@ -54,26 +48,11 @@ pub(crate) const TRANSFER_BYTES: usize = 192 * 1024;
 pub(crate) struct Batch {
     #[serde(deserialize_with = "stored::deserialize_commands_7")]
     pub envelopes: Vec<Envelope>,
-    /// Set when this batch is appended to the local log. openraft returns "forward to the leader" both for a batch that
-    /// it never accepted and for one that another leader overwrote. Only the first case guarantees that the batch will
-    /// not be committed.
-    #[serde(skip)]
-    logged: Arc<AtomicBool>,
 }
 
-impl Batch {
-    pub fn new(envelopes: Vec<Envelope>) -> Self {
-        Self { envelopes, logged: Arc::default() }
-    }
-
-    /// Shows, after the batch was passed to openraft, whether it was appended to the local log.
-    pub fn logged(&self) -> Arc<AtomicBool> {
-        self.logged.clone()
-    }
-
-    /// Called immediately before the append.
-    pub fn mark_logged(&self) {
-        self.logged.store(true, Ordering::Release);
+impl fmt::Display for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} commands", self.envelopes.len())
     }
 }
 
@@ -99,7 +78,13 @@ pub(crate) const FORMAT: u8 = stored::OLDEST;
 
 /// Encodes a value of openraft: the format, then postcard.
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT]).expect("openraft's values can be encoded, and a Vec accepts every write")
+    encode_as(FORMAT, value)
+}
+
+fn encode_as(format: u8, value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = vec![format];
+    postcard::to_extend(value, &mut bytes).expect("openraft's values can be encoded");
+    bytes
 }
 
 /// Decodes the output of `encode`.
@@ -113,10 +98,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
 
 /// Encodes a log entry. One with commands has their format, the log id in postcard, and then the commands.
 pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
-    let EntryPayload::Normal(Batch { envelopes, .. }) = &entry.payload else { return encode(entry) };
-    let start =
-        postcard::to_extend(&entry.log_id, vec![stored::format_of(envelopes)]).expect("a log id can be encoded");
-    [start, stored::encode_commands(envelopes)].concat()
+    let EntryPayload::Normal(Batch { envelopes }) = &entry.payload else { return encode(entry) };
+    [encode_as(stored::format_of(envelopes), &entry.log_id), stored::encode_commands(envelopes)].concat()
 }
 
 /// Decodes the output of `encode_entry`.
@@ -124,7 +107,7 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> io::Result<Entry> {
     match bytes.split_first() {
         Some((format, rest)) if (FORMAT + 1..=stored::NEWEST).contains(format) => {
             let (log_id, commands) = postcard::take_from_bytes(rest).map_err(|error| damaged(&error))?;
-            Ok(Entry { log_id, payload: EntryPayload::Normal(Batch::new(stored::decode_commands(commands)?)) })
+            Ok(Entry { log_id, payload: EntryPayload::Normal(Batch { envelopes: stored::decode_commands(commands)? }) })
         }
         _ => decode(bytes),
     }

@@ -63,7 +63,7 @@ pub struct RaftTuning {
     /// How many entries before a snapshot are kept, so that a node needs no snapshot after a short absence.
     pub keep_entries: u64,
     /// How long a follower waits for a leader before it requests votes, in addition to the leader's lease, in
-    /// milliseconds. Each node chooses a random value at its start.
+    /// milliseconds. Each campaign draws a random value.
     pub election_ms: Range<u64>,
     /// How long a leader acts without an acknowledgement from a quorum. Nodes that request votes have not heard the
     /// leader for 1.5 seconds. But nodes that grant votes may have heard it one lease ago, and openraft's lease is the

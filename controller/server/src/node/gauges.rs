@@ -2,7 +2,6 @@
 //! routes, both from the model that answers `status`.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -33,12 +32,12 @@ const SESSION_STATES: [&str; 3] = ["connected", "disconnected", "draining"];
 /// Publishes the gauges until it is cancelled.
 pub(super) async fn publish(raft: RaftNode, current_leader: CurrentLeader, server: Server) {
     tokio::select! {
-        never = publish_controller(&raft, &current_leader) => match never {},
-        never = publish_leaderships(&current_leader, &server) => match never {},
+        never = publish_controller(&raft, &current_leader) => never,
+        never = publish_leaderships(&current_leader, &server) => never,
     }
 }
 
-async fn publish_controller(raft: &RaftNode, current_leader: &CurrentLeader) -> Infallible {
+async fn publish_controller(raft: &RaftNode, current_leader: &CurrentLeader) -> ! {
     let log = raft.log();
     let status = raft.status();
     loop {
@@ -60,7 +59,7 @@ async fn publish_controller(raft: &RaftNode, current_leader: &CurrentLeader) -> 
     }
 }
 
-async fn publish_leaderships(current_leader: &CurrentLeader, server: &Server) -> Infallible {
+async fn publish_leaderships(current_leader: &CurrentLeader, server: &Server) -> ! {
     let mut leaders = current_leader.changes();
     loop {
         publish_partitions(|_| 0);
@@ -75,13 +74,13 @@ async fn publish_leaderships(current_leader: &CurrentLeader, server: &Server) ->
         tokio::select! {
             // `current_leader` keeps the sender.
             _ = leaders.changed() => {}
-            never = lead => match never {},
+            never = lead => never,
         }
     }
 }
 
 /// After a panic, the series are absent until an update succeeds, because old values would look current.
-async fn publish_fleet(server: &Server, leading: &Leadership) -> Infallible {
+async fn publish_fleet(server: &Server, leading: &Leadership) -> ! {
     loop {
         let Err(error) = catch_panic(update_fleet(server, leading)).await;
         tracing::error!(%error, "could not update the metrics of the fleet");
@@ -91,7 +90,7 @@ async fn publish_fleet(server: &Server, leading: &Leadership) -> Infallible {
 }
 
 /// Its series disappear when it is dropped.
-async fn update_fleet(server: &Server, leading: &Leadership) -> Infallible {
+async fn update_fleet(server: &Server, leading: &Leadership) -> ! {
     let collector = Collector::default();
     loop {
         let begun = Instant::now();

@@ -170,7 +170,7 @@ impl<I: Incoming> Node<I> {
         let broken = |what: String| Err(RunError::Broken(what));
         let result = tokio::select! {
             () = leadership::run(&raft, &current_leader, clusters, leader, shutdown) => Ok(()),
-            never = readiness::report(&raft, &current_leader, readiness, &health) => match never {},
+            never = readiness::report(&raft, &current_leader, readiness, &health) => never,
             ended = &mut serving => match ended {
                 Ok(Err(error)) => broken(format!("its server stopped: {error}")),
                 Err(error) => broken(format!("its server stopped: {error}")),

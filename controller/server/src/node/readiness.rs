@@ -1,8 +1,6 @@
 //! Reports to operators and load balancers whether this controller takes part in a fleet with a quorum, or is ready to
 //! create one.
 
-use std::convert::Infallible;
-
 use proto::v1::admin_server::AdminServer;
 use proto::v1::fleet_server::FleetServer;
 use raft::{RaftNode, RaftStatus};
@@ -20,7 +18,7 @@ pub async fn report(
     current_leader: &CurrentLeader,
     readiness: &watch::Sender<Option<String>>,
     health: &HealthReporter,
-) -> Infallible {
+) -> ! {
     let mut status = raft.status();
     let mut leaders = current_leader.changes();
     loop {

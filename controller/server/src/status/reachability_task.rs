@@ -2,7 +2,6 @@
 //! waits for a lost cluster. Only metrics need the result for controllers.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,14 +21,14 @@ use crate::views;
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Keeps the responses current. A cluster that does not respond does not delay the news about controllers.
-pub async fn run(server: &Server, Leadership { handle, responses, .. }: &Leadership) -> Infallible {
+pub async fn run(server: &Server, Leadership { handle, responses, .. }: &Leadership) -> ! {
     tokio::select! {
         never = poll_controllers(server, responses), if scrape::is_served() => never,
         never = poll_clusters(server.probes.access(), handle, responses) => never,
     }
 }
 
-async fn poll_controllers(server: &Server, responses: &watch::Sender<Responses>) -> Infallible {
+async fn poll_controllers(server: &Server, responses: &watch::Sender<Responses>) -> ! {
     loop {
         let controllers = views::controllers::all(server).await;
         responses.send_modify(|responses| responses.controllers = Some(controllers));
@@ -41,7 +40,7 @@ async fn poll_clusters(
     access: Arc<dyn ClusterAccess>,
     handle: &LeaderHandle,
     responses: &watch::Sender<Responses>,
-) -> Infallible {
+) -> ! {
     let threads = KafkaThreads::new(access);
     let mut clients = BTreeMap::new();
     loop {

@@ -1,6 +1,5 @@
 //! Runs the rounds of a route's passes: waits for the turn of the route, gets a new plan, and compares on another thread.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common::clock::now_ms;
@@ -37,7 +36,7 @@ struct KeptCache {
 }
 
 impl<F: Fleet> Passes<'_, F> {
-    pub async fn run(&self, pass: Pass) -> Infallible {
+    pub async fn run(&self, pass: Pass) -> ! {
         let mut cache = None;
         loop {
             let mut has_more = false;

@@ -31,9 +31,9 @@ pub async fn follow(context: Rc<Context<impl Fleet>>, name: RouteName, route: Ro
     let passes = Passes { context: &context, name: &name, route: &route, audit: &reporter.audit };
     tokio::select! {
         () = reporter.run() => {}
-        never = passes.run(Pass::New) => match never {},
-        never = passes.run(Pass::Keys) => match never {},
-        never = passes.run(Pass::Old) => match never {},
+        never = passes.run(Pass::New) => never,
+        never = passes.run(Pass::Keys) => never,
+        never = passes.run(Pass::Old) => never,
     }
     info!(route = %name, "the route is removed");
     context.audits.borrow_mut().remove(&route.name);

@@ -241,8 +241,8 @@ mod tests {
             assert_eq!(decoded(&batch), [(10, 60, value()), (12, 60, value())]);
             let mut compressed = codec::compress(codec, inner(0, [11, 12])).expect("packed").to_vec();
             if codec == Codec::Lz4 {
-                // Old clients computed the checksum of the header wrongly.
-                compressed[6] ^= 0x55;
+                // Old clients computed the checksum of the header wrongly. It follows the size of the content.
+                compressed[14] ^= 0x55;
             }
             let (batch, _) = take_one(message(12, 0, codec_id, 0, Some(&compressed)));
             assert_eq!(decoded(&batch), [(11, -1, value()), (12, -1, value())]);

@@ -260,7 +260,7 @@ impl Log {
                 header.records = 0;
                 header.last_offset_delta = (end - from - 1) as i32;
             });
-            return (Some(empty).filter(|_| special.is_none()), end);
+            return (special.is_none().then_some(empty), end);
         };
         let mut records: Vec<&StoredRecord> = vec![first];
         for record in self.records_from(first.offset + 1) {

@@ -2,7 +2,6 @@
 //! on equal clocks, with one exception: a leader acts unconfirmed for a twentieth less than its voters wait
 //! (`RaftTuning::acts_for`).
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,14 +41,14 @@ impl Clock {
         tokio::select! {
             biased;
             done = work => done,
-            never = self.run_fast(world) => match never {},
+            never = self.run_fast(world) => never,
         }
     }
 
     /// turmoil advances each host by one step, or by the jump of its clock if that is longer. Therefore a jump goes to
     /// the correct time at the end of the step. Jumps are whole milliseconds, because tokio rounds sleeps up to
     /// milliseconds. Otherwise a clock would gain almost one millisecond per step.
-    async fn run_fast(self, world: &World) -> Infallible {
+    async fn run_fast(self, world: &World) -> ! {
         let (started, began) = (Instant::now(), world.now());
         world.bit("fast-clock");
         loop {

@@ -43,8 +43,7 @@ const ELECTION_MS_MIN: u64 = 500;
 /// How long a leader acts unconfirmed. The margin is proportional to that of the product.
 const ACTS_FOR: Duration = Duration::from_millis(ELECTION_MS_MIN - 25);
 
-/// Short logs, which are purged often, and a single election timeout per start, because openraft draws it once at each
-/// start.
+/// Short logs, which are purged often, and an election timeout that follows from the seed.
 fn tuning(dice: &mut Dice) -> RaftTuning {
     let election = dice.between(ELECTION_MS_MIN, 999);
     let (election_ms, acts_for): (Range<u64>, _) = (election..election + 1, ACTS_FOR);

@@ -25,7 +25,7 @@ fn base64_url(text: &str) -> Vec<u8> {
     const DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let digit = |c| DIGITS.find(c).expect("a digit of base64") as u8;
     let bits: Vec<bool> = text.chars().flat_map(|c| (0..6).rev().map(move |bit| digit(c) >> bit & 1 == 1)).collect();
-    bits.chunks_exact(8).map(|byte| byte.iter().fold(0, |all, bit| all << 1 | u8::from(*bit))).collect()
+    bits.as_chunks::<8>().0.iter().map(|byte| byte.iter().fold(0, |all, bit| all << 1 | u8::from(*bit))).collect()
 }
 
 fn version(fleet_incarnation: u64, controller_epoch: u64, revision: u64) -> v1::Version {

@@ -130,7 +130,7 @@ fn controllers(view: View<'_>) -> Markup {
     let columns = ["Controller", "Role", "Address", "Term>", "Applied>", "Version", "Note"];
     let row = |controller: &&Controller| {
         let if_reached =
-            |number| units::count(Some(number).filter(|_| controller.role != ControllerRole::Unreachable.name()));
+            |number| units::count((controller.role != ControllerRole::Unreachable.name()).then_some(number));
         html! {
             td { (controller.id) }
             @let is_leader = controller.role == ControllerRole::Leader.name();

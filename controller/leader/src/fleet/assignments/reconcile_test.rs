@@ -25,7 +25,7 @@ impl CommandLog for LosesMoves {
     fn propose(&self, envelope: Envelope) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
         let is_move = matches!(envelope.command, Command::Moves(_));
         let lose = |left: usize| left.checked_sub(1);
-        if is_move && self.moves.fetch_update(Ordering::SeqCst, Ordering::SeqCst, lose).is_ok() {
+        if is_move && self.moves.try_update(Ordering::SeqCst, Ordering::SeqCst, lose).is_ok() {
             return Box::pin(std::future::ready(Err(ProposeError::Unknown("lost".into()))));
         }
         self.log.propose(envelope)

@@ -1,7 +1,6 @@
 //! Records the rack of a worker that has registered during an upgrade, when the table could not store it yet. So the
 //! worker needs no restart after `controller upgrade-format`.
 
-use std::convert::Infallible;
 use std::future::pending;
 
 use common::ids::SessionId;
@@ -11,8 +10,8 @@ use model::table::Command;
 use crate::base::context::Context;
 
 /// Runs beside the session's connection, and never ends.
-pub(super) async fn record(context: &Context, session: SessionId, rack: Option<Rack>) -> Infallible {
-    let Some(rack) = rack else { return pending().await };
+pub(super) async fn record(context: &Context, session: SessionId, rack: Option<Rack>) -> ! {
+    let Some(rack) = rack else { pending().await };
     let mut revisions = context.log.revisions();
     while context.log.read().sessions().get(&session).is_some_and(|known| known.rack.is_none()) {
         let can_store = context.log.read().has_newest_format();

@@ -86,7 +86,7 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
     let (end, leaves) = tokio::select! {
         biased;
         ended = listen(&context, &server, session, number, &mut up) => ended,
-        never = late_rack::record(&context, session, rack) => match never {},
+        never = late_rack::record(&context, session, rack) => never,
     };
     context.sessions.detach(session, number, Instant::now() + config.reconnect_grace);
     server.observations.shares.forget(session);

@@ -467,7 +467,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
     })
 }
 
-fn damaged(error: postcard::Error) -> Unreadable {
+fn damaged(error: impl ToString) -> Unreadable {
     Unreadable::Damaged(error.to_string())
 }
 

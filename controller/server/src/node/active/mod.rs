@@ -7,7 +7,6 @@
 
 mod knowledge;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,7 +39,7 @@ impl ActiveClusters {
         knowledge.answer(&log.read(), route, cluster, Instant::now())
     }
 
-    pub(super) async fn keep_current(self, raft: RaftNode) -> Infallible {
+    pub(super) async fn keep_current(self, raft: RaftNode) -> ! {
         let log = raft.log();
         self.0.lock().log = Some(log.clone());
         loop {
