@@ -191,6 +191,7 @@ impl RaftNode {
     /// to date. Runs until cancelled, or until the log stops.
     pub async fn run(&self, shutdown: CancellationToken) {
         let belong = async {
+            self.0.wait_for_successor().await;
             founding::found(&self.0).await;
             removal::watch(&self.0).await
         };
@@ -291,7 +292,7 @@ impl RaftNode {
         if let Err(error) = self.0.raft.shutdown().await {
             error!(%error, "could not shut down the log");
         }
-        // A running replication ends with its current request.
+        self.0.network.close();
         let closed = async {
             while self.0.storage.strong_count() > 0 {
                 sleep(Duration::from_millis(5)).await;
@@ -306,7 +307,8 @@ impl RaftNode {
 fn config(RaftTuning { snapshot_entries, keep_entries, election_ms, .. }: RaftTuning) -> Config {
     Config {
         cluster_name: "replisome".to_owned(),
-        heartbeat_interval: 150,
+        // A follower gets one heartbeat at a time. So the lease must outlast two round trips and this interval.
+        heartbeat_interval: 100,
         election_timeout_min: election_ms.start,
         election_timeout_max: election_ms.end,
         // A restarted leader would request votes at once, and depose the one that was elected meanwhile.

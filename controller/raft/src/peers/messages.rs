@@ -1,6 +1,7 @@
 //! The payloads that controllers exchange, in postcard. Append requests are in `append`.
 //!
-//! Controllers of two releases work together during an upgrade. So these layouts are fixed, and do not follow openraft's types.
+//! Controllers of two releases work together during an upgrade. So these layouts are fixed, also those of the votes, log
+//! ids and memberships in them, which openraft serialises.
 
 use openraft::raft::{AppendError, AppendResult};
 use serde::{Deserialize, Serialize};

@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tracing::{info, warn};
@@ -55,6 +56,7 @@ pub(crate) struct Network {
     /// By store id, because a node id can return with another store.
     followers: Arc<Mutex<BTreeMap<String, Follower>>>,
     is_muted: Arc<AtomicBool>,
+    closed: CancellationToken,
     /// Set once openraft runs.
     metrics: Arc<OnceLock<MetricsReceiver>>,
 }
@@ -92,6 +94,7 @@ impl Network {
             failing: Arc::default(),
             followers: Arc::default(),
             is_muted: Arc::default(),
+            closed: CancellationToken::new(),
             metrics: Arc::default(),
         }
     }
@@ -99,6 +102,11 @@ impl Network {
     /// Supplies the membership. No append request is sent before this call.
     pub fn watch_metrics(&self, metrics: MetricsReceiver) {
         assert!(self.metrics.set(metrics).is_ok(), "a network belongs to one node");
+    }
+
+    /// Ends the requests of openraft, which would keep the log open while it waits for a peer.
+    pub fn close(&self) {
+        self.closed.cancel();
     }
 
     pub fn set_muted(&self, is_muted: bool) {
@@ -166,6 +174,7 @@ impl Network {
 }
 
 /// The receiver of requests: a peer, as stored in the membership.
+#[derive(Clone)]
 pub(crate) struct Target {
     network: Network,
     id: u64,
@@ -237,7 +246,9 @@ impl Target {
         let sent_at = Instant::now();
         let has_data = matches!(rpc, Rpc::Append | Rpc::InstallSnapshot);
         let limit = if has_data { TRANSFER_TIMEOUT } else { REQUEST_TIMEOUT };
-        let result = timeout(limit, self.send(rpc, request)).await.unwrap_or_else(|_| Err(timed_out(limit)));
+        let sent = self.network.closed.run_until_cancelled(timeout(limit, self.send(rpc, request))).await;
+        let result =
+            sent.ok_or_else(|| unreachable("this controller stops"))?.unwrap_or_else(|_| Err(timed_out(limit)));
         self.network.note(self.id, &self.member.address, sent_at, result.as_ref().err().map(Status::message));
         if has_data {
             let is_refused = result.as_ref().is_err_and(|status| status.code() == Code::FailedPrecondition);
