@@ -46,7 +46,7 @@ pub fn consumer_groups(bootstrap: &str, args: &[&str]) -> String {
 /// kafka-configs.
 #[track_caller]
 pub fn configs(bootstrap: &str, args: &[&str]) -> String {
-    run("kafka.admin.ConfigCommand", &[&["--bootstrap-server", bootstrap], args].concat())
+    run("org.apache.kafka.tools.ConfigCommand", &[&["--bootstrap-server", bootstrap], args].concat())
 }
 
 /// kafka-acls, as `acls(b, &["--add", "--allow-principal", "User:alice", "--operation", "Read", "--topic", "t"])`.
