@@ -30,10 +30,7 @@ build() { # ARCHITECTURE
   rustc --print target-libdir --target "$triple" | xargs -d '\n' test -d || rustup target add "$triple"
   # librdkafka's configure script reads only CC and CXX, and must not find the libraries of this machine.
   # jemalloc fails on pages that are larger than it was built for, and arm64 kernels use up to 64 KiB.
-  # OpenSSL has functions for AVX-512, which it calls only if the processor has that. zig compiles them only with -mevex512,
-  # which alone enables no instruction.
   CC="replisome-cc cc $1-linux-gnu.$glibc" CXX="replisome-cc c++ $1-linux-gnu.$glibc" \
-    CFLAGS_x86_64_unknown_linux_gnu=-mevex512 \
     PKG_CONFIG_LIBDIR=/nonexistent OPENSSL_NO_VENDOR=0 AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16 \
     REPLISOME_COMMIT=$(tools/commit.sh) cargo zigbuild --release --locked -p replisome --target "$triple.$glibc"
   check_libraries "$(binary_of "$1")"
