@@ -111,6 +111,18 @@ async fn the_last_worker_of_a_pool_is_drained_only_if_its_routes_are_paused() {
     assert_eq!(refusal.code(), Code::FailedPrecondition);
     assert!(refusal.message().contains("`replisome route pause r`"), "{refusal:?}");
     assert!(drain(drained).await.unwrap().into_inner().existed);
+
+    // A client repeats a request whose response was lost, and the worker has become the last one meanwhile.
+    let undrain = async |id: &str| {
+        served.admin().await.undrain_worker(v1::UndrainWorkerRequest { context: context(), id: id.into() }).await
+    };
+    undrain(drained).await.unwrap();
+    let request = v1::DrainWorkerRequest { context: context(), id: last.into() };
+    let revision = admin.drain_worker(request.clone()).await.unwrap().into_inner().revision;
+    undrain(last).await.unwrap();
+    drain(drained).await.unwrap();
+    assert_eq!(admin.drain_worker(request).await.unwrap().into_inner().revision, revision);
+
     admin
         .pause_route(v1::PauseRouteRequest { context: context(), name: "r".into(), ..Default::default() })
         .await

@@ -14,8 +14,12 @@ pub async fn change_owner(
 ) -> Result<v1::ChangeReply, RequestError> {
     let partition = named(request.partition)?;
     let to = parse::name(&request.worker)?;
+    let context = parse::context(request.context)?;
+    if let Some(reply) = server.repeated(&context).await? {
+        return Ok(reply);
+    }
     check_undivided(&server.leading().await?.handle.state(), &partition, &to)?;
-    server.change(parse::context(request.context)?, Command::MovePartition { partition, to }, Vec::new()).await
+    server.change(context, Command::MovePartition { partition, to }, Vec::new()).await
 }
 
 /// Has a partition be with one worker whenever that takes work.
@@ -23,6 +27,9 @@ pub async fn pin(server: &Server, request: v1::PinAssignmentRequest) -> Result<v
     let context = parse::context(request.context)?;
     let to = parse::name::<WorkerId>(&request.worker)?;
     let partition = named(request.partition)?;
+    if let Some(reply) = server.repeated(&context).await? {
+        return Ok(reply);
+    }
     let command = Command::PinPartition { partition: partition.clone(), to: to.clone() };
     let notes = {
         let leading = server.leading().await?;
