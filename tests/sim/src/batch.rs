@@ -135,9 +135,10 @@ impl Batch {
     }
 
     fn seed(&self, seed: u64) -> Result<Report, String> {
-        let once = self.process(seed)?;
+        let once = self.process(seed, &[])?;
         if self.twice_each.is_some_and(|each| seed.is_multiple_of(each.get())) {
-            let again = self.process(seed)?;
+            // The trace must show the same run.
+            let again = self.process(seed, &["--trace"])?;
             if again != once {
                 return Err(format!("seed {seed} gives different results:\n{once}\n{again}"));
             }
@@ -146,11 +147,11 @@ impl Batch {
     }
 
     /// Runs one seed in its own process and process group, so that an interrupted batch completes it.
-    fn process(&self, seed: u64) -> Result<Report, String> {
+    fn process(&self, seed: u64, flags: &[&str]) -> Result<Report, String> {
         let binary = std::env::current_exe().map_err(|error| format!("can't find the path of this binary: {error}"))?;
         let mut process = Command::new("timeout");
         process.arg(SEED_TIMEOUT).arg(binary);
-        process.args(["--json", "--seed", &seed.to_string()]).process_group(0);
+        process.args(["--json", "--seed", &seed.to_string()]).args(flags).process_group(0);
         process.envs(self.bug.map(|bug| ("REPLISOME_BUG", bug.name())));
         let output = process.output().map_err(|error| format!("seed {seed} did not start: {error}"))?;
         serde_json::from_slice(&output.stdout).map_err(|error| {

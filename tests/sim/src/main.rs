@@ -103,12 +103,16 @@ fn main() -> ExitCode {
         let Args { seed: first, twice_each, stop: stops, .. } = args;
         return Batch { first, seeds, jobs, twice_each, stops, bug: None }.run();
     }
+    if args.trace {
+        // The filter's hash maps would change the hash keys of this thread, and with them the run.
+        let init = || {
+            let filter = tracing_subscriber::EnvFilter::from_default_env();
+            tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
+        };
+        std::thread::spawn(init).join().expect("logging can be set up");
+    }
     let _clocks = SimClocksGuard::init();
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(args.seed));
-    if args.trace {
-        let filter = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
-    }
     let report = Run::new(args.seed, args.trace).finish();
     match args.json {
         true => println!("{}", serde_json::to_string(&report).expect("a report is plain")),
