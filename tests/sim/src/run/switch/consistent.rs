@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use kafka_core::fake::Faults;
 use model::condition::Code;
 
 use super::{Mode, Rule, Scope, Switch};
@@ -34,6 +35,9 @@ impl Switch<'_> {
         self.ledger().add_partition();
         self.run.lasts(PERIOD, |run| run.faults.advance(&mut run.sim))?;
         self.run.faults.end(&mut self.run.sim);
+        // With large keys, the memory holds two seconds of records. The pauses after lost connections can add up to more.
+        let brokers = self.site.brokers.clone();
+        brokers.target.set_faults(Faults { connection_lost: 0, ..brokers.roughness() });
         let written = self.ledger().transactions.iter().rfind(|transaction| !transaction.aborts);
         let written = written.map(|last| (last.batches[0].partition.clone(), last.batches[0].offset));
         let (partition, offset) = written.expect("applications have run");
@@ -41,6 +45,7 @@ impl Switch<'_> {
             let has_arrived = lock(&switch.site.brokers.copies).latest(&partition) >= Some(offset);
             has_arrived && switch.run.cuts.last.as_ref().is_some_and(|cut| cut.flaws.is_empty())
         })?;
+        brokers.target.set_faults(brokers.roughness());
         if self.dice.hits(200) {
             self.ledger().is_running = false;
             self.until(RECOVERS, |switch| switch.run.ledger.as_ref().is_some_and(Ledger::is_idle))?;
