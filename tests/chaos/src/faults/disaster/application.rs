@@ -162,6 +162,15 @@ impl<'a> Application<'a> {
             let producer = Producer::transactional(self.sites.bootstrap(self.stay.side), &format!("{topic}-open"));
             producer.begin();
             producer.send_all(topic, &[NewRecord::new(0, "open", "never committed")]);
+            let committed = || {
+                let records = self.journal.entries().remove(&(topic.clone(), 0)).unwrap_or_default();
+                records.iter().filter(|record| record.outcome == Outcome::Acknowledged).count()
+            };
+            // The first transaction may have begun before the open one.
+            for _ in 0..2 {
+                let before = committed();
+                until("a transaction follows the open one", || (committed() > before).then_some(()));
+            }
         }
     }
 
