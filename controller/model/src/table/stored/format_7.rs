@@ -413,10 +413,13 @@ impl From<StoredRequests> for Requests {
 /// The events by kind.
 type StoredEvents = BTreeMap<EventKind, Vec<Event>>;
 
-fn thaw_events(events: StoredEvents) -> Events {
-    let of_kind =
-        |(kind, events): (EventKind, Vec<Event>)| (kind.thaw(), events.into_iter().map(Event::thaw).collect());
-    Events { by_kind: events.into_iter().map(of_kind).collect() }
+/// Files each event under its own kind, as later formats do.
+fn thaw_events(stored: StoredEvents) -> Events {
+    let mut events = Events::default();
+    for event in stored.into_values().flatten().map(Event::thaw) {
+        events.by_kind.entry(event.event.kind).or_default().push_back(event);
+    }
+    events
 }
 
 #[derive(Deserialize)]
