@@ -23,6 +23,11 @@ impl Events {
         }
     }
 
+    /// Adds a stored event as the newest of its kind.
+    pub(in crate::table) fn load(&mut self, event: Event) {
+        self.by_kind.entry(event.event.kind).or_default().push_back(event);
+    }
+
     /// All events, oldest first.
     pub fn list(&self) -> Vec<&Event> {
         let mut all: Vec<&Event> = self.by_kind.values().flatten().collect();

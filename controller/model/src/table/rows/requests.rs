@@ -26,8 +26,9 @@ pub struct RequestResult {
 /// The stored results. A refused request is not stored, because it changed nothing and may be repeated.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Requests {
-    pub(in crate::table) results: BTreeMap<RequestId, RequestResult>,
-    pub(in crate::table) oldest_first: VecDeque<RequestId>,
+    results: BTreeMap<RequestId, RequestResult>,
+    /// Each key of `results`, once.
+    oldest_first: VecDeque<RequestId>,
 }
 
 impl Requests {
@@ -49,16 +50,24 @@ impl Requests {
 
     /// Stores a result and deletes the oldest ones beyond the limit.
     pub fn remember(&mut self, request: RequestId, fingerprint: Fingerprint, outcome: &Outcome) {
-        let result =
-            RequestResult { fingerprint, revision: outcome.revision, existed: outcome.effect == Effect::Exists };
-        if self.results.insert(request, result).is_none() {
-            self.oldest_first.push_back(request);
-        }
+        let existed = outcome.effect == Effect::Exists;
+        self.insert(request, RequestResult { fingerprint, revision: outcome.revision, existed });
         while self.oldest_first.len() > REQUESTS_MAX {
             if let Some(oldest) = self.oldest_first.pop_front() {
                 self.results.remove(&oldest);
             }
         }
+    }
+
+    /// Adds the newest result, or replaces that of a known request.
+    pub(in crate::table) fn insert(&mut self, request: RequestId, result: RequestResult) {
+        if self.results.insert(request, result).is_none() {
+            self.oldest_first.push_back(request);
+        }
+    }
+
+    pub(in crate::table) fn oldest_first(&self) -> impl Iterator<Item = (&RequestId, &RequestResult)> {
+        self.oldest_first.iter().map(|request| (request, &self.results[request]))
     }
 
     pub fn len(&self) -> usize {

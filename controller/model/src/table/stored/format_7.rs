@@ -401,12 +401,18 @@ enum Effect {
     Exists,
 }
 
-impl From<StoredRequests> for Requests {
-    fn from(StoredRequests { results, oldest_first }: StoredRequests) -> Self {
-        let result = |(id, (fingerprint, Outcome { revision, effect }))| {
-            (id, RequestResult { fingerprint, revision, existed: matches!(effect, Effect::Exists) })
-        };
-        Self { results: results.into_iter().map(result).collect(), oldest_first }
+impl TryFrom<StoredRequests> for Requests {
+    type Error = Unreadable;
+
+    fn try_from(StoredRequests { mut results, oldest_first }: StoredRequests) -> Result<Self, Unreadable> {
+        let mismatch = || damaged("its requests do not match their results");
+        let mut requests = Self::default();
+        for request in oldest_first {
+            let (fingerprint, Outcome { revision, effect }) = results.remove(&request).ok_or_else(mismatch)?;
+            let existed = matches!(effect, Effect::Exists);
+            requests.insert(request, RequestResult { fingerprint, revision, existed });
+        }
+        if results.is_empty() { Ok(requests) } else { Err(mismatch()) }
     }
 }
 
@@ -417,7 +423,7 @@ type StoredEvents = BTreeMap<EventKind, Vec<Event>>;
 fn thaw_events(stored: StoredEvents) -> Events {
     let mut events = Events::default();
     for event in stored.into_values().flatten().map(Event::thaw) {
-        events.by_kind.entry(event.event.kind).or_default().push_back(event);
+        events.load(event);
     }
     events
 }
@@ -464,7 +470,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
         fences: BTreeMap::new(),
         identities: BTreeMap::new(),
         tokens: BTreeMap::new(),
-        requests: table.requests.into(),
+        requests: table.requests.try_into()?,
         events: thaw_events(table.events),
         derived: Default::default(),
     })

@@ -1,5 +1,7 @@
 //! Every table and every command survives being stored. Content of a later release is refused.
 
+use std::collections::BTreeMap;
+
 use common::ids::{FleetId, FleetIncarnation};
 use common::reason::Reason;
 use proptest::prelude::*;
@@ -10,6 +12,7 @@ use super::*;
 use crate::table::fixtures::{cluster, done, envelope, fleet, route, settings, try_do};
 use crate::table::random_test::{any_command, any_steps};
 use crate::table::types::event::Stamp;
+use crate::table::types::request_id::RequestId;
 use crate::table::{EventKind, NewEvent};
 
 /// A `string` field with a number that no message has yet.
@@ -78,6 +81,22 @@ fn a_field_or_row_of_a_later_release_is_refused_with_the_reason() {
         assert!(error.to_string().contains("later release"), "{error}");
     }
     assert_eq!(State::from_bytes(&[NEWEST + 1, 0]).unwrap_err(), Unreadable::Format(NEWEST + 1));
+}
+
+#[test]
+fn a_table_of_format_7_is_refused_unless_each_request_has_one_result() {
+    let [a, b] = [1, 2].map(|id| RequestId(ulid::Ulid::from_parts(id, 0)));
+    let open = |with_result: &[RequestId], oldest_first: &[RequestId]| {
+        let results = BTreeMap::from_iter(with_result.iter().map(|request| (request, (0_u64, 1_u64, 0_u8))));
+        // The fleet, three counters, nine empty collections, and an idle balance; then the requests, and no events.
+        let table = (OLDEST, "f", [0_u8; 13], results, oldest_first, 0_u8);
+        State::from_bytes(&postcard::to_vec(&table).unwrap())
+    };
+    let state = open(&[a, b], &[b, a]).unwrap();
+    assert_eq!(Vec::from_iter(state.requests.oldest_first().map(|(request, _)| *request)), [b, a]);
+    for damaged in [open(&[a], &[a, b]), open(&[a, b], &[a]), open(&[a], &[a, a])] {
+        assert_eq!(damaged, Err(Unreadable::Damaged("its requests do not match their results".to_owned())));
+    }
 }
 
 #[test]

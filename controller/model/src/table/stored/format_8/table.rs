@@ -177,8 +177,7 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
     for (pool, hold) in &state.holds {
         out.row(field::HOLD, &m::Hold { pool: pool.store(), ..hold.store() });
     }
-    for request in &state.requests.oldest_first {
-        let result = &state.requests.results[request];
+    for (request, result) in state.requests.oldest_first() {
         out.row(field::ANSWER, &m::Answer { request: request.store(), ..result.store() });
     }
     for event in state.events.by_kind.values().flatten() {
@@ -274,9 +273,7 @@ fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable>
         }
         field::ANSWER => {
             let row = read::<m::Answer>(row)?;
-            let request = Stored::load(row.request.clone())?;
-            state.requests.results.insert(request, Stored::load(row)?);
-            state.requests.oldest_first.push_back(request);
+            state.requests.insert(Stored::load(row.request.clone())?, Stored::load(row)?);
         }
         field::LEFT_IMPORT => state.left_imports.push(LeftImport::load(read::<m::LeftImport>(row)?)?),
         field::FENCE => {
@@ -291,10 +288,7 @@ fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable>
             let row = read::<m::Token>(row)?;
             state.tokens.insert(Stored::load(row.name.clone())?, Stored::load(row)?);
         }
-        _ => {
-            let event = Event::load(read::<m::Event>(row)?)?;
-            state.events.by_kind.entry(event.event.kind).or_default().push_back(event);
-        }
+        _ => state.events.load(Event::load(read::<m::Event>(row)?)?),
     }
     Ok(())
 }
