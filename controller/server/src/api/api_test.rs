@@ -245,6 +245,37 @@ async fn a_repeated_request_is_answered_by_the_first_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_check_refuses_a_repeated_request_but_its_id_serves_no_other_change() {
+    let served = Served::start().await;
+    let mut admin = served.admin().await;
+    admin.add_cluster(add_cluster("source")).await.unwrap();
+    admin.add_cluster(add_cluster("target")).await.unwrap();
+    admin.add_route(add_route("r")).await.unwrap();
+    admin
+        .pause_route(v1::PauseRouteRequest { context: context(), name: "r".into(), ..Default::default() })
+        .await
+        .unwrap();
+    let add = add_topic("a");
+    let resume = v1::ResumeRouteRequest { context: context(), name: "r".into() };
+    let remove = v1::RemoveRouteRequest { context: context(), name: "r".into(), keep_offsets: true };
+    let (name, role) = ("ci".to_owned(), "viewer".to_owned());
+    let token = v1::CreateTokenRequest { context: context(), name, role, valid_ms: 3_600_000, hash: vec![0; 32] };
+    let mut change_all = async || {
+        [
+            admin.create_token(token.clone()).await,
+            admin.add_topic(add.clone()).await,
+            admin.resume_route(resume.clone()).await,
+            admin.remove_route(remove.clone()).await,
+        ]
+        .map(|reply| reply.unwrap().into_inner().revision)
+    };
+    assert_eq!(change_all().await, change_all().await);
+
+    let other = v1::AddClusterRequest { context: add.context, ..add_cluster("third") };
+    assert_eq!(admin.add_cluster(other).await.unwrap_err().code(), Code::FailedPrecondition);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn clusters_that_do_not_respond_are_added_with_a_note() {
     let served = Served::start().await;
     served.source.set_unreachable(true);

@@ -2,12 +2,13 @@
 
 use common::clock::now_ms;
 use leader::base::errors::RequestError;
-use proto::LEADER_METADATA;
+use model::table::Rejection;
+use proto::{LEADER_METADATA, v1};
 use tls::{Who, token};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Response, Status};
 
-use crate::base::{NO_TOKEN, Server};
+use crate::base::{NO_TOKEN, Server, parse};
 
 impl Server {
     /// The owner of a token.
@@ -43,6 +44,29 @@ impl Server {
         work: impl Future<Output = Result<T, RequestError>>,
     ) -> Result<Response<T>, Status> {
         work.await.map(Response::new).map_err(|error| self.status(error))
+    }
+
+    /// A client repeats a request whose response was lost. Once the change is stored, no later check can refuse it.
+    pub(super) async fn respond_to_change(
+        &self,
+        context: Option<v1::RequestContext>,
+        work: impl Future<Output = Result<v1::ChangeReply, RequestError>>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        self.respond(async {
+            let context = parse::context(context)?;
+            let refusal = match work.await {
+                Err(refusal @ (RequestError::Invalid(_) | RequestError::NotFound(_) | RequestError::Conflict(_))) => {
+                    refusal
+                }
+                result => return result,
+            };
+            if refusal == Rejection::RequestReused(context.request).into() {
+                return Err(refusal);
+            }
+            // A handler may refuse a request that has changed nothing, such as the cancellation of a finished switch.
+            self.repeated(&context).await?.filter(|first| !first.existed).ok_or(refusal)
+        })
+        .await
     }
 }
 

@@ -130,6 +130,16 @@ async fn the_last_worker_of_a_pool_is_drained_only_if_its_routes_are_paused() {
     drain(last).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancellation_that_came_too_late_is_refused_each_time() {
+    let served = switched(&["a"]).await;
+    let request = v1::CancelSwitchRequest { context: context(), name: "r".into(), topics: Vec::new() };
+    for _ in 0..2 {
+        let refusal = served.admin().await.cancel_switch(request.clone()).await.unwrap_err();
+        assert!(refusal.message().contains("is done and cannot be cancelled"), "{refusal:?}");
+    }
+}
+
 #[tokio::test]
 async fn a_client_that_expects_a_switch_adds_no_route() {
     let served = with_clusters().await;

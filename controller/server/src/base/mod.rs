@@ -187,10 +187,14 @@ impl Server {
         changes.buffer_unordered(IN_FLIGHT_MAX).map_ok(drop).try_collect().await
     }
 
-    /// The reply to a repeated request that was applied before.
+    /// The reply to a repeated request that was applied before. A handler needs it only if it would otherwise propose
+    /// another command, or repeat an effect outside the table. `respond_to_change` covers the checks of all handlers.
     pub(crate) async fn repeated(&self, context: &RequestContext) -> Result<Option<v1::ChangeReply>, RequestError> {
-        let change = self.leading().await?.handle.state().change_of(context.request);
-        Ok(change.map(|revision| v1::ChangeReply { revision: revision.0, existed: false, ..Default::default() }))
+        let handle = self.leading().await?.handle;
+        let state = handle.state();
+        let existed = state.changed_nothing(context.request);
+        let revision = state.change_of(context.request);
+        Ok(revision.map(|revision| v1::ChangeReply { revision: revision.0, existed, ..Default::default() }))
     }
 
     pub(crate) fn raft_status(&self) -> raft::RaftStatus {

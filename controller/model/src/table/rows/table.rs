@@ -210,4 +210,9 @@ impl State {
     pub fn change_of(&self, request: RequestId) -> Option<Revision> {
         self.requests.change_of(request)
     }
+
+    /// Whether a request was applied, and found that there was nothing to change.
+    pub fn changed_nothing(&self, request: RequestId) -> bool {
+        self.requests.changed_nothing(request)
+    }
 }

@@ -15,9 +15,6 @@ pub async fn change_owner(
     let partition = named(request.partition)?;
     let to = parse::name(&request.worker)?;
     let context = parse::context(request.context)?;
-    if let Some(reply) = server.repeated(&context).await? {
-        return Ok(reply);
-    }
     check_undivided(&server.leading().await?.handle.state(), &partition, &to)?;
     server.change(context, Command::MovePartition { partition, to }, Vec::new()).await
 }
@@ -27,9 +24,6 @@ pub async fn pin(server: &Server, request: v1::PinAssignmentRequest) -> Result<v
     let context = parse::context(request.context)?;
     let to = parse::name::<WorkerId>(&request.worker)?;
     let partition = named(request.partition)?;
-    if let Some(reply) = server.repeated(&context).await? {
-        return Ok(reply);
-    }
     let command = Command::PinPartition { partition: partition.clone(), to: to.clone() };
     let notes = {
         let leading = server.leading().await?;

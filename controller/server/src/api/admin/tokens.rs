@@ -17,6 +17,11 @@ const VALID_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 
 pub async fn create(server: &Server, request: v1::CreateTokenRequest) -> Result<v1::ChangeReply, RequestError> {
     let v1::CreateTokenRequest { context, name, role, valid_ms, hash } = request;
+    let context = parse::context(context)?;
+    // A repeated request would compute a later expiry.
+    if let Some(reply) = server.repeated(&context).await? {
+        return Ok(reply);
+    }
     let role = role.parse().ok().filter(|role| matches!(role, Role::Operator | Role::Viewer));
     let role = role.ok_or_else(|| RequestError::Invalid("role: a token has the role operator or viewer".into()))?;
     if hash.len() != HASH_BYTES {
@@ -35,7 +40,7 @@ pub async fn create(server: &Server, request: v1::CreateTokenRequest) -> Result<
     notes.extend(
         shorter_ms.map(|_| "the token expires with yours: use a certificate to create one for longer".to_owned()),
     );
-    server.change(parse::context(context)?, command, notes).await
+    server.change(context, command, notes).await
 }
 
 pub async fn revoke(server: &Server, request: v1::RevokeTokenRequest) -> Result<v1::ChangeReply, RequestError> {

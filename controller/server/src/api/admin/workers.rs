@@ -16,9 +16,6 @@ pub async fn drain(server: &Server, request: v1::DrainWorkerRequest) -> Result<v
     let worker = parse::name(&request.id)?;
     let context = parse::context(request.context)?;
     let _one_at_a_time = server.drains.lock().await;
-    if let Some(reply) = server.repeated(&context).await? {
-        return Ok(reply);
-    }
     check_not_last(&server.confirmed().await?.handle, &worker)?;
     server.change(context, Command::DrainWorker { worker }, Vec::new()).await
 }
