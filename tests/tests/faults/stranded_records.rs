@@ -333,6 +333,7 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     let refused = fleet.cli(&["route", "switch", "r-back"]);
     eprintln!("{refused}");
     refused.expect(4, &["--accept blocking-transaction"]);
+    assert!(!refused.to_string().contains("cannot repair"), "the keys are repaired after the recovery: {refused}");
 
     producer.commit();
     assert_eq!(sites.count(), 5);

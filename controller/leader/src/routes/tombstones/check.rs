@@ -68,7 +68,12 @@ pub async fn check(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> O
     }
     let error = findings.values().find_map(|finding| finding.error.as_ref());
     let failure = handle.store.health.get(&(TombstonesTask::NAME, route.clone())).and_then(|task| task.failure);
-    let why = failure.as_ref().or(error).map_or_else(|| "the check is still running".to_owned(), ToString::to_string);
+    let delay = if findings.values().any(|finding| finding.waits_for_recovery) {
+        "they are checked and repaired once their stranded records are recovered or dismissed"
+    } else {
+        "the check is still running"
+    };
+    let why = failure.as_ref().or(error).map_or_else(|| delay.to_owned(), ToString::to_string);
     let detail = format!("compacted topics may have stale keys: {why}");
     if !is_current || findings.values().any(|finding| finding.is_unchecked || finding.is_pending) {
         return Some(Condition::unknown(Code::StaleKeys, detail));

@@ -21,6 +21,8 @@ pub struct Finding {
     pub waiting: Option<Duration>,
     /// Whether tombstones may have been missed, and no read has checked that yet.
     pub is_unchecked: bool,
+    /// Whether that read waits until further stranded records are recovered or dismissed.
+    pub waits_for_recovery: bool,
     /// Whether a read has not ended yet, so that the other fields may be outdated.
     pub is_pending: bool,
     /// Whether tombstones may have been missed in a partition that is too large for the leader to compare.

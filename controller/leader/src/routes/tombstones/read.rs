@@ -28,7 +28,7 @@ use tracing::warn;
 use super::authority::{Authority, Verdict};
 use super::repair::Repairable;
 use super::scan::scan;
-use super::window::{Progress, Read, Stage};
+use super::window::{FEW_PARTITIONS, Progress, Read, Stage};
 use crate::clusters::{Cluster, ClusterAccess};
 
 const TASK: &str = "tombstones";
@@ -49,8 +49,9 @@ impl Limits {
     pub fn of(stage: Stage) -> Self {
         match stage {
             Stage::Scan | Stage::LongScan => Self { partitions: KEYS_MAX, fetched_bytes: 32 << 20, table_bytes: 0 },
-            Stage::CompareMany => Self { partitions: 256, fetched_bytes: 16 << 20, table_bytes: 8 << 20 },
-            Stage::CompareFew => Self { partitions: 16, ..Self::of(Stage::CompareAlone) },
+            Stage::CompareSmall => Self { partitions: 256, fetched_bytes: 16 << 20, table_bytes: 8 << 20 },
+            Stage::CompareMany => Self { partitions: 256, ..Self::of(Stage::CompareAlone) },
+            Stage::CompareFew => Self { partitions: FEW_PARTITIONS, ..Self::of(Stage::CompareAlone) },
             Stage::CompareAlone => Self { partitions: 1, fetched_bytes: 112 << 20, table_bytes: 32 << 20 },
         }
     }

@@ -74,7 +74,9 @@ impl Route {
                 // A read compares the records that were settled when it began.
                 if window.read.is_none() {
                     window.settled_until = settled_ranges(&state, id, row).map(|range| range.until).max().unwrap_or(0);
-                    window.is_copying = window.settled_until > window.compared_until && is_copying(&state, id);
+                    let has_settled_records = window.settled_until > window.compared_until;
+                    window.is_copying = has_settled_records && is_copying(&state, id);
+                    window.waits_for_recovery = has_settled_records && state.wait_for_stranded(id, row).is_some();
                 }
                 let Some(reached) = positions.of(id, partition_row) else { continue };
                 let owner = partition_row.assignment.owner().filter(|(session, _)| !missing.contains(session));

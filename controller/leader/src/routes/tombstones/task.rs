@@ -15,7 +15,7 @@ use model::table::{Command, EventKind, NewEvent, State};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::finding::{Finding, RouteFindings, describe_stale_keys, describe_waiting};
 use super::read::{Limits, Reads};
@@ -178,6 +178,7 @@ impl TombstonesTask {
         let large_steps = self.large_steps.clone();
         let mut pools = self.pools.clone();
         let step = async move {
+            let name = route.name.clone();
             let _permit = if stage.is_large() { large_steps.acquire_owned().await.ok() } else { None };
             let cancellation = Cancellation::default();
             let _cancel_with_task = cancellation.on_drop();
@@ -192,6 +193,8 @@ impl TombstonesTask {
             };
             let started_at = Instant::now();
             let mut response = pools.run(configs.each_ref(), |_| (), read).await;
+            let took = started_at.elapsed();
+            debug!(route = %name, ?stage, partitions = ids.len(), ?took, "keys read");
             let mut results = Vec::new();
             for id in ids {
                 let result = match &mut response {
@@ -200,7 +203,7 @@ impl TombstonesTask {
                 };
                 results.push((id, result));
             }
-            Step { results, took: started_at.elapsed(), pools }
+            Step { results, took, pools }
         };
         self.step = Some(AbortOnDropHandle::new(tokio::spawn(step)));
         true

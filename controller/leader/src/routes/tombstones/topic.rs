@@ -127,6 +127,7 @@ impl WatchedTopic {
             stale_keys: self.windows.values().map(|window| window.reported_stale_keys()).sum(),
             waiting: self.windows.values().find_map(|window| window.waiting()),
             is_unchecked: self.windows.values().any(|window| window.is_unchecked()),
+            waits_for_recovery: self.windows.values().any(|window| window.waits_for_recovery),
             is_pending: self.windows.values().any(|window| window.is_pending()),
             is_too_large: self.windows.values().any(|window| window.too_large_from.is_some()),
             error: self.last_error.as_ref().map(|(_, error)| error.clone()),

@@ -21,6 +21,8 @@ const BEHIND_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 const STALE_INTERVAL: Duration = Duration::from_secs(60);
 /// The same for a large partition, even with new records. On request, `STALE_INTERVAL` applies.
 const LARGE_STALE_INTERVAL: Duration = Duration::from_secs(600);
+/// How many partitions share a step of `Stage::CompareFew`.
+pub(super) const FEW_PARTITIONS: usize = 16;
 
 /// How far a partition is copied.
 #[derive(Clone, Copy, Debug)]
@@ -90,16 +92,18 @@ pub(super) struct Repairs {
 }
 
 /// The next step of a read, in the order of priority. Offsets do not tell the size of a compacted partition, so it
-/// shares a budget with fewer others each time it exceeds one.
+/// gets a larger share of a budget each time it exceeds one. Each step costs many round trips, so the budget grows before
+/// fewer partitions share it.
 ///
 /// ```text
-///   Scan ──> LongScan ──> CompareMany ──> CompareFew ──> CompareAlone ──> too large
+///   Scan ──> LongScan ──> CompareSmall ──> CompareMany ──> CompareFew ──> CompareAlone ──> too large
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Stage {
     Scan,
-    CompareMany,
+    CompareSmall,
     LongScan,
+    CompareMany,
     CompareFew,
     CompareAlone,
 }
@@ -123,7 +127,7 @@ impl Read {
     pub fn scanned(self) -> Progress {
         let Request { has_stale_keys, has_settled_records, may_have_expired, .. } = self.request;
         if has_stale_keys || has_settled_records || self.scan.has_gap && may_have_expired {
-            Progress::Continue(Self { stage: Stage::CompareMany, ..self })
+            Progress::Continue(Self { stage: Stage::CompareSmall, ..self })
         } else {
             self.done(Some(0))
         }
@@ -133,9 +137,10 @@ impl Read {
     pub fn over_budget(self, partitions: usize) -> Progress {
         let stage = match self.stage {
             Stage::Scan | Stage::LongScan => Stage::LongScan,
-            Stage::CompareMany => Stage::CompareFew,
-            Stage::CompareFew if partitions > 1 => Stage::CompareAlone,
-            Stage::CompareFew | Stage::CompareAlone => return self.done(None),
+            Stage::CompareSmall => Stage::CompareMany,
+            Stage::CompareMany if partitions > FEW_PARTITIONS => Stage::CompareFew,
+            Stage::CompareMany | Stage::CompareFew if partitions > 1 => Stage::CompareAlone,
+            Stage::CompareMany | Stage::CompareFew | Stage::CompareAlone => return self.done(None),
         };
         Progress::Continue(Self { stage, ..self })
     }
@@ -157,7 +162,7 @@ impl Read {
 
 impl Stage {
     pub fn is_large(self) -> bool {
-        matches!(self, Self::CompareFew | Self::CompareAlone)
+        matches!(self, Self::CompareMany | Self::CompareFew | Self::CompareAlone)
     }
 }
 
@@ -202,6 +207,8 @@ pub(super) struct Window {
     pub compared_until: i64,
     /// Whether the leader could write repairs.
     pub is_copying: bool,
+    /// Whether further stranded records must be settled first. Until then, no key could be repaired.
+    pub waits_for_recovery: bool,
     /// The newest position, also during a read.
     copied_until: i64,
     /// How many repairs were written that no event has announced.
@@ -234,6 +241,7 @@ impl Window {
             settled_until: 0,
             compared_until: 0,
             is_copying: false,
+            waits_for_recovery: false,
             copied_until: next,
             repaired_keys: 0,
         }
@@ -293,6 +301,9 @@ impl Window {
 
     /// The read that is due. With `is_awaited`, somebody waits for a current result.
     pub fn request(&self, is_awaited: bool) -> Option<Request> {
+        if self.waits_for_recovery {
+            return None;
+        }
         let is_older = |age: Duration| self.last_read.is_none_or(|read| self.observed_at - read.at >= age);
         let has_moved = self.last_read.is_none_or(|read| read.offset != self.position.next);
         let is_due = match self.behind_for() {
@@ -481,11 +492,35 @@ mod tests {
     #[test]
     fn a_partition_beyond_the_budget_stays_unknown_and_is_not_read_again() {
         let mut window = comparing();
-        for partitions in [200, 16, 1] {
+        for partitions in [200, 200, 16, 1] {
             window.on_progress(window.read.unwrap().over_budget(partitions));
         }
         round(&mut window, 30, 160, 160, DAY);
         assert_eq!((window.too_large_from, window.request(true), window.is_pending()), (Some(100), None, false));
+    }
+
+    #[test]
+    fn partitions_get_the_large_budget_together_before_they_are_divided() {
+        use Stage::{CompareAlone, CompareFew, CompareMany};
+        let stages = |groups: &[usize]| {
+            let mut window = comparing();
+            Vec::from_iter(groups.iter().map(|partitions| {
+                window.on_progress(window.read.unwrap().over_budget(*partitions));
+                window.read.map(|read| read.stage)
+            }))
+        };
+        assert_eq!(stages(&[200, 200, 16]), [CompareMany, CompareFew, CompareAlone].map(Some));
+        assert_eq!(stages(&[16, 16, 1]), [Some(CompareMany), Some(CompareAlone), None]);
+        assert_eq!(stages(&[1, 1]), [Some(CompareMany), None]);
+    }
+
+    #[test]
+    fn keys_stay_unchecked_until_the_recovery_is_complete() {
+        let mut window = Window::new(None, Instant::now());
+        (window.settled_until, window.waits_for_recovery) = (5, true);
+        assert_eq!((window.request(true), window.is_unchecked()), (None, true));
+        window.waits_for_recovery = false;
+        assert!(window.request(true).unwrap().has_settled_records);
     }
 
     #[test]
