@@ -53,5 +53,5 @@ done
 grep -q 'class="worker-[0-9] waiting"' "$work/route.html" || { echo "the page never showed the dead worker" >&2; exit 1; }
 
 mkdir -p docs/images
-picture fleet 1010
-picture route 815
+picture fleet 904
+picture route 770
