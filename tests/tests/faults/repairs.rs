@@ -151,6 +151,10 @@ fn stranded_values_are_kept_until_they_are_recovered_and_a_failback_changes_no_k
     sites.write_and_wait(East, log, 5);
     wait_until_copies_wait(&sites);
     sites.wait_for_finding("stranded-records", &["14 stranded records", "the reverse route waits for them"]);
+    let verified = sites.run("verify r-back");
+    verified.expect(1, &["route recover r"]);
+    assert!(verified.stdout.contains("extra"), "{verified}");
+    assert!(!verified.to_string().contains("write a tombstone"), "that would destroy a stranded record: {verified}");
     sites.kill_leader();
     sites.write_and_wait(East, log, 5);
     assert_eq!(end_at_west(&sites), 34, "nothing has replaced a stranded value");

@@ -147,7 +147,10 @@ fn print_notes(report: &Report) {
             output::note(format!("note: {} {text}", records(count, verbs)));
         }
     }
-    if report.differences.iter().any(|row| row.key.is_some() && !row.at_source && row.difference.kind == Kind::Extra) {
+    let has_extra_key =
+        report.differences.iter().any(|row| row.key.is_some() && !row.at_source && row.difference.kind == Kind::Extra);
+    // Such a key may be that of a stranded record, which a tombstone would destroy.
+    if has_extra_key && report.unsettled_failures.is_empty() {
         output::note("note: to delete an extra key at the target, write a tombstone for it to its source partition");
     }
 }
