@@ -1,4 +1,4 @@
-//! The way back of a switch to a cluster that has lost the originals.
+//! The way back of a switch, to a cluster that has lost the originals or a route that has lost topics.
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
@@ -38,4 +38,30 @@ fn a_target_that_has_lost_the_originals_gets_all_records() {
     assert!(reason.contains(&command.join(" ")), "{reason}");
     fleet.ok(&command);
     assert_all_arrive();
+}
+
+#[test]
+fn removed_and_excluded_topics_do_not_return_with_a_switch_back() {
+    let topics @ [kept, removed, excluded] = ["unwanted-kept", "unwanted-removed", "unwanted-excluded"];
+    let (west, east) = shared();
+    for topic in topics {
+        Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
+        fill(west.bootstrap(), topic, 1, 10, 0);
+    }
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("r", west, east, &["--include", "unwanted-.*"]);
+    let switch_and_back = || {
+        for route in ["r", "r-back"] {
+            fleet.ok(&["route", "switch", route]);
+        }
+        fleet.ok(&["route", "wait", "r"]);
+    };
+    switch_and_back();
+    fleet.ok(&["topic", "remove", "--route", "r", removed]);
+    fleet.ok(&["route", "update", "r", "--exclude", excluded]);
+    switch_and_back();
+    for route in ["r", "r-back"] {
+        let rows = fleet.json(&["topic", "list", "--route", route]);
+        assert_eq!(Vec::from_iter(rows.as_array().unwrap().iter().map(|row| &row["topic"])), [kept], "{route}");
+    }
 }

@@ -11,6 +11,7 @@
 use common::config::RouteSettings;
 use common::ids::{Revision, RouteName, TopicName};
 
+use crate::table::queries::direction::Direction;
 use crate::table::rows::State;
 use crate::table::types::command::SwitchCommand;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
@@ -46,7 +47,7 @@ impl State {
         }
         if *is_whole {
             self.routes.set_switched(route);
-            self.pause_left_over(stamp, (route, reverse_route));
+            self.stop_left_over(stamp, (route, reverse_route));
         }
         self.record_failover_loss(stamp, route, topics);
         self.drop_finished_switches(route);
@@ -159,11 +160,21 @@ impl State {
         }
     }
 
-    /// Topics that the route no longer had cannot come back by a later switch. An operator must decide about them.
-    fn pause_left_over(&mut self, stamp: &Stamp, (route, reverse_route): (&RouteName, &RouteName)) {
+    /// Stops the topics of the reverse route that the route has not handed over.
+    ///
+    /// What the original route no longer has is removed, because the switch back would add it there again. The others are
+    /// paused, and an operator must decide about them.
+    fn stop_left_over(&mut self, stamp: &Stamp, (route, reverse_route): (&RouteName, &RouteName)) {
+        let follows_removals = self.has_newest_format() && self.direction(&self.routes[route]) == Direction::Forward;
         let left = self.topics_of(reverse_route).filter(|(_, topic)| topic.switched).map(|(name, _)| name.clone());
         for name in Vec::from_iter(left) {
             self.topics.set_switched(reverse_route, &name, false);
+            let original = self.topic(route, &self.topics[&(reverse_route.clone(), name.clone())].target);
+            let is_removed = original.ok().is_none_or(|original| original.leaving);
+            if follows_removals && is_removed {
+                self.remove_topic(stamp, reverse_route, &name).expect("a topic that was switched is not rolling");
+                continue;
+            }
             self.topics.set_paused(reverse_route, &name, None, true);
             let reason = format!("route {route} did not copy it at the switch; if resumed, its copies return");
             self.events

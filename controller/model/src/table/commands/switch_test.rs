@@ -1,6 +1,8 @@
 use common::config::RouteSettings;
 
+use super::rolling_test::{FORWARD, REVERSE, TestSwitch, inspect, standby};
 use crate::table::fixtures::{cluster, done, fleet, ready, route, settings, topic, try_do};
+use crate::table::types::format::NEWEST;
 use crate::table::{Command, State, SwitchCommand};
 
 fn settings_of(number: u8) -> RouteSettings {
@@ -59,4 +61,31 @@ fn a_paused_topic_moves_to_the_reverse_route_and_returns_while_the_others_stay()
     let after = &state.routes()[&route(0)];
     assert_eq!((&after.settings, after.incarnation), (&before.settings, before.incarnation));
     assert_eq!(state.topics()[&(route(0), topic(1))], other);
+}
+
+/// Both routes have the topics 0, 1 and 2, and the reverse route is the active one.
+fn switched_once() -> State {
+    let mut state = standby();
+    done(&mut state, Command::EnableFormat { format: NEWEST });
+    TestSwitch::whole(FORWARD, &[0, 1, 2]).run(&mut state);
+    inspect(&mut state, REVERSE, &[0, 1, 2]);
+    state
+}
+
+#[test]
+fn a_topic_that_the_original_route_has_lost_is_removed_from_its_reverse_route() {
+    let mut state = switched_once();
+    TestSwitch::whole(REVERSE, &[0, 1, 2]).run(&mut state);
+    done(&mut state, Command::RemoveTopic { route: route(FORWARD), topic: topic(2) });
+    TestSwitch::whole(FORWARD, &[0, 1]).run(&mut state);
+    assert!(!state.topics().contains_key(&(route(REVERSE), topic(2))));
+    assert!(state.routes()[&route(REVERSE)].removed_topics.contains(&topic(2)));
+}
+
+#[test]
+fn a_topic_that_the_reverse_route_has_lost_stays_paused_on_the_original_route() {
+    let mut state = switched_once();
+    done(&mut state, Command::RemoveTopic { route: route(REVERSE), topic: topic(2) });
+    TestSwitch::whole(REVERSE, &[0, 1]).run(&mut state);
+    assert!(state.topics()[&(route(FORWARD), topic(2))].paused);
 }
