@@ -37,7 +37,7 @@ fn group_move(names: &[String], route: &RouteName, target: &ClusterName) -> Comm
 /// The remedy for groups that stay for the same reason as `first`.
 fn remedy_if_stayed(first: &Group, names: &[String], route: &RouteName, target: &ClusterName) -> String {
     let command = group_move(names, route, target);
-    if first.kept_by.is_empty() && first.stays_inexact {
+    if first.stays_inexact {
         return format!("let them read on there, stop them, and before they start at the target: {command}");
     }
     if first.kept_by.is_empty() {
@@ -109,16 +109,17 @@ fn role_condition(group: &Group, route: &RouteName, Groups { source, target, .. 
             "has members at the source; what they read after the switch is read again at the target",
             "stop them first",
         ),
+        // This comes first, because the switch of its other topics would not end it.
+        Role::Stays if group.stays_inexact => {
+            let detail = format!("stays at cluster {source}, because it would read records again at cluster {target}");
+            Condition::failed(Code::GroupsStayed, detail, stayed())
+        }
         Role::Stays | Role::KeepsRunning if !group.kept_by.is_empty() => {
             let detail =
                 format!("stays at cluster {source} until its other topics are switched: {}", listed(&group.kept_by));
             if group.has_members {
                 return Some(Condition::ok(Code::GroupsStayed, detail));
             }
-            Condition::failed(Code::GroupsStayed, detail, stayed())
-        }
-        Role::Stays if group.stays_inexact => {
-            let detail = format!("stays at cluster {source}, because it would read records again at cluster {target}");
             Condition::failed(Code::GroupsStayed, detail, stayed())
         }
         Role::Stays | Role::KeepsRunning => {

@@ -39,6 +39,18 @@ fn one_command_moves_all_groups_that_stay() {
 }
 
 #[test]
+fn an_inexact_group_is_not_said_to_follow_with_its_other_topics() {
+    let mut waiting = GroupProgress { unswitched_topics: vec!["b".parse().unwrap()], ..group("g", Synced, 50, 0) };
+    let detail = |group: &GroupProgress| {
+        let found = group_conditions::all(&observed(group.clone(), true, false), false, "");
+        found.into_iter().find(|one| one.code == Code::GroupsStayed).unwrap().detail
+    };
+    assert_eq!(detail(&waiting), "stays at cluster west until its other topics are switched: b");
+    waiting.offsets[0].repeats = Some("two writers".into());
+    assert_eq!(detail(&waiting), "stays at cluster west, because it would read records again at cluster east");
+}
+
+#[test]
 fn no_group_stays_at_a_failover_or_if_it_could_not_move_later() {
     assert!(observed(running(), false, true).staying_groups().is_empty());
     let observed = observed(GroupProgress { move_refusal: Some("a share group".into()), ..running() }, false, false);
