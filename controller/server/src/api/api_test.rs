@@ -291,12 +291,14 @@ async fn clusters_that_do_not_respond_are_added_with_a_note() {
     let (source, target) = (&listed["source"], &listed["target"]);
     assert!(!source.reachable && !source.error.is_empty() && source.routes == ["r"], "{source:?}");
     assert!(target.reachable && target.kafka_id == "target-id" && target.error.is_empty(), "{target:?}");
-    let problem = until(|| async {
-        let status = admin.clone().get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
-        status.problems.into_iter().find(|problem| problem.what.contains("route r"))
+    // Until the leader has polled the new cluster, each task of the route reports its own failure.
+    let problems = until(|| async {
+        let mut problems = admin.clone().get_status(v1::GetStatusRequest {}).await.unwrap().into_inner().problems;
+        problems.retain(|problem| problem.what.contains("route r"));
+        problems.iter().any(|problem| problem.unreachable_cluster == "source").then_some(problems)
     });
-    let problem = problem.await;
-    assert!(problem.remedy.contains("brokers"), "{problem:?}");
+    let problems = problems.await;
+    assert!(problems.len() == 1 && problems[0].remedy.contains("brokers"), "{problems:?}");
     let routes = admin.list_routes(v1::ListRoutesRequest::default()).await.unwrap().into_inner().routes;
     assert!(routes[0].state == "failing" && !routes[0].trouble.is_empty(), "{routes:?}");
 }

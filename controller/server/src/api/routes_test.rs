@@ -188,17 +188,12 @@ async fn a_reverse_route_skips_the_copies_only_if_its_target_has_their_originals
 #[tokio::test]
 async fn without_the_switched_route_a_reverse_route_does_not_guess_that_a_topic_is_the_original() {
     let served = switched(&["orders"]).await;
-    // An inspection that began before the removal would still know the original.
-    let (admin, request) = (served.admin().await, v1::ListRoutesRequest { name: "back".into(), ..Default::default() });
-    until(|| async {
-        let route = admin.clone().list_routes(request.clone()).await.ok()?.into_inner().routes.pop()?;
-        (!route.trouble.is_empty()).then_some(())
-    })
-    .await;
     let dismiss = v1::DismissStrandedRequest { context: context(), route: "r".into() };
     served.admin().await.dismiss_stranded(dismiss).await.unwrap();
     let remove = v1::RemoveRouteRequest { context: context(), name: "r".into(), keep_offsets: true };
     served.admin().await.remove_route(remove).await.unwrap();
+    // An inspection that began before the removal would still know the original.
+    let served = served.restart().await;
     served.source.set_unreachable(false);
     let reason = settled(&served, "back", "orders", true).await;
     assert!(reason.contains("cannot be recognised") && reason.contains("--continue"), "{reason}");

@@ -54,10 +54,12 @@ fn clusters() -> (FakeCluster, FakeCluster) {
     (FakeCluster::new("source-id"), FakeCluster::new("target-id"))
 }
 
-/// An address on which nothing listens.
+/// An address on which nothing listens. Its socket stays bound, so that Linux gives the port to no other test.
 fn free_address() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().to_string()
+    let socket = Box::leak(Box::new(tokio::net::TcpSocket::new_v4().unwrap()));
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    socket.local_addr().unwrap().to_string()
 }
 
 /// The settings of one of the nodes at these addresses, which are numbered from 1.
@@ -141,7 +143,7 @@ impl Served {
     }
 
     async fn ready(&mut self) {
-        let ready = timeout(TIMEOUT, self.readiness.wait_for(Option::is_none)).await.is_ok();
+        let ready = timeout(TIMEOUT, self.readiness.wait_for(Option::is_none)).await.is_ok_and(|seen| seen.is_ok());
         let missing = self.readiness.borrow().clone();
         assert!(ready, "not ready: {missing:?}");
     }
