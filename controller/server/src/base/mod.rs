@@ -19,7 +19,7 @@ use leader::base::errors::RequestError;
 use leader::clusters::ClusterAccess;
 use leader::clusters::probes::Probes;
 use leader::{Checker, RequestContext};
-use model::table::{Command, Effect, RequestId, State};
+use model::table::{Command, Effect, Outcome, RequestId, State};
 use proto::v1;
 use raft::RaftNode;
 use tls::{Member, Peer, Who};
@@ -161,12 +161,7 @@ impl Server {
         let Leadership { handle, .. } = self.leading().await?;
         let context = self.signed(context);
         let outcome = handle.propose_request(context, command).await?;
-        Ok(v1::ChangeReply {
-            revision: outcome.revision.0,
-            existed: outcome.effect == Effect::Exists,
-            notes,
-            ..Default::default()
-        })
+        Ok(v1::ChangeReply { notes, ..change_reply(&outcome) })
     }
 
     /// Proposes further commands of a request concurrently, each under a new request id.
@@ -191,10 +186,7 @@ impl Server {
     /// another command, or repeat an effect outside the table. `respond_to_change` covers the checks of all handlers.
     pub(crate) async fn repeated(&self, context: &RequestContext) -> Result<Option<v1::ChangeReply>, RequestError> {
         let handle = self.leading().await?.handle;
-        let state = handle.state();
-        let existed = state.changed_nothing(context.request);
-        let revision = state.change_of(context.request);
-        Ok(revision.map(|revision| v1::ChangeReply { revision: revision.0, existed, ..Default::default() }))
+        Ok(handle.state().outcome_of(context.request).as_ref().map(change_reply))
     }
 
     pub(crate) fn raft_status(&self) -> raft::RaftStatus {
@@ -219,4 +211,8 @@ impl Server {
             (None, None) => "no controller leads now; an election is running".to_owned(),
         }
     }
+}
+
+fn change_reply(outcome: &Outcome) -> v1::ChangeReply {
+    v1::ChangeReply { revision: outcome.revision.0, existed: outcome.effect == Effect::Exists, ..Default::default() }
 }

@@ -26,7 +26,7 @@ pub async fn add(
         Some(step) => advance(server, &leading, context, &format!("controller {id} at {address} is added"), step).await,
         None => {
             let state = leading.handle.state();
-            let change = state.change_of(context.request);
+            let change = state.outcome_of(context.request).map(|outcome| outcome.revision);
             let revision = change.unwrap_or(state.revision()).0;
             let existed = change.is_none();
             Ok(done(v1::ChangeReply { revision, existed, notes: notes(server), ..Default::default() }))
@@ -47,9 +47,9 @@ pub async fn remove(
             let goal = format!("controller {id} at {} is removed", address.unwrap_or_default());
             advance(server, &leading, context, &goal, step).await
         }
-        (None, _) => match leading.handle.state().change_of(context.request) {
-            Some(revision) => Ok(done(v1::ChangeReply {
-                revision: revision.0,
+        (None, _) => match leading.handle.state().outcome_of(context.request) {
+            Some(outcome) => Ok(done(v1::ChangeReply {
+                revision: outcome.revision.0,
                 existed: false,
                 notes: notes(server),
                 ..Default::default()

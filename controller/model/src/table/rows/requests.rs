@@ -43,16 +43,6 @@ impl Requests {
         })
     }
 
-    /// The revision in which a request was applied.
-    pub fn change_of(&self, request: RequestId) -> Option<Revision> {
-        self.results.get(&request).map(|result| result.revision)
-    }
-
-    /// Whether a request was applied, and found that there was nothing to change.
-    pub fn changed_nothing(&self, request: RequestId) -> bool {
-        self.results.get(&request).is_some_and(|result| result.existed)
-    }
-
     /// Stores a result and deletes the oldest ones beyond the limit.
     pub fn remember(&mut self, request: RequestId, fingerprint: Fingerprint, outcome: &Outcome) {
         let existed = outcome.effect == Effect::Exists;

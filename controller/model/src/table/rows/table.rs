@@ -19,6 +19,7 @@ use crate::table::types::event::Event;
 use crate::table::types::feature::Feature;
 use crate::table::types::fence::Fence;
 use crate::table::types::format::NEWEST;
+use crate::table::types::outcome::Outcome;
 use crate::table::types::request_id::RequestId;
 
 /// The fleet id of a table before the fleet is created.
@@ -206,13 +207,8 @@ impl State {
         self.events.list()
     }
 
-    /// The revision in which a request was applied; `None` if the request is unknown or forgotten.
-    pub fn change_of(&self, request: RequestId) -> Option<Revision> {
-        self.requests.change_of(request)
-    }
-
-    /// Whether a request was applied, and found that there was nothing to change.
-    pub fn changed_nothing(&self, request: RequestId) -> bool {
-        self.requests.changed_nothing(request)
+    /// What a request has done; `None` if the request is unknown or forgotten.
+    pub fn outcome_of(&self, request: RequestId) -> Option<Outcome> {
+        self.requests.result(request, None)?.ok()
     }
 }

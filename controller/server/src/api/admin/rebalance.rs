@@ -16,7 +16,7 @@ pub async fn run(server: &Server, request: v1::RunRebalanceRequest) -> Result<v1
     let request_id = context.request;
     let look = move |leading: &Leadership| {
         let state = leading.handle.state();
-        if state.change_of(request_id).is_some() {
+        if state.outcome_of(request_id).is_some() {
             return None;
         }
         let for_balance = shifts(&state, moves_max).into_iter().filter(|shift| shift.cause == Cause::Balance);
