@@ -1,6 +1,6 @@
 //! `--consistent on` with transactions in a chosen order. The tier `long` has the test with Java applications.
 //!
-//! Each test has its own clusters, because an open transaction of another test could hold `__consumer_offsets`.
+//! Each test with groups has its own clusters, because an open transaction of another test could hold `__consumer_offsets`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -12,8 +12,9 @@ use kafka_protocol::messages::ListOffsetsRequest;
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::fleet::{Fleet, TIMEOUT, words};
-use replisome_tests::kafka_cluster::{KafkaCluster, Options};
-use replisome_tests::load::millis_ago;
+use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
+use replisome_tests::load::{fill, millis_ago};
+use replisome_tests::proxy::{Profile, Proxy};
 use replisome_tests::sites::{Side, Sites};
 use replisome_tests::socket_client::{Operation, Resource, SocketClient, TransactionalProducer};
 use replisome_tests::wait;
@@ -250,4 +251,28 @@ fn a_route_says_why_it_has_no_consistent_point_and_still_copies() {
     assert_copies("after-exposure");
     let failover = fleet.ok(&words("route switch r --now"));
     assert!(failover.contains("cluster east is not consistent: the route has no journal"), "{failover}");
+}
+
+#[test]
+fn a_hosted_service_gets_a_journal_unless_it_would_let_that_expire() {
+    let (west, east) = shared();
+    let fleet = Fleet::start(1, 1);
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", west.bootstrap()]);
+    let add_route = |route: &str, profile: Profile| {
+        let topic = format!("journaled-{}", profile.name);
+        Admin::new(west.bootstrap()).create_topic(&topic, 1, &[("retention.ms", "259200000")]);
+        fill(west.bootstrap(), &topic, 1, 10, 0);
+        let service = Proxy::with_profile(east.bootstrap(), profile);
+        fleet.ok(&["cluster", "add", profile.name, "--bootstrap", service.bootstrap()]);
+        let clusters = format!("--source west --target {}", profile.name);
+        fleet.ok(&words(&format!("route add {route} {clusters} --include {topic} --no-groups --consistent on")));
+        service
+    };
+    let profiles = [Profile::MSK_SERVERLESS, Profile::MSK_EXPRESS];
+    let _services = profiles.map(|profile| add_route(profile.name, profile));
+    let _event_hubs = add_route("r", Profile::EVENT_HUBS);
+    for profile in profiles {
+        wait_for_a_new_point(&fleet, profile.name);
+    }
+    wait_for_no_point(&fleet, "does not allow retention.ms=-1");
 }

@@ -1,8 +1,6 @@
 //! The journal's topic. It has the records of all the route's topics, so it needs their replicas and no further reader.
 //! Blocks.
 
-use std::collections::BTreeMap;
-
 use common::by_side::BySide;
 use common::ids::{JOURNAL_PREFIX, TopicName};
 use kafka_core::client::admin::{ClusterAdmin, NewTopic};
@@ -10,18 +8,18 @@ use kafka_core::error::{Error, ErrorKind};
 
 use super::JournalView;
 use crate::routes::topics::acls::exposure::Readers;
-use crate::routes::topics::config_keys::MIN_IN_SYNC;
+use crate::routes::topics::config_keys::{MIN_IN_SYNC, is_set};
 
 /// The worker deletes what the last cut does not need. Retention by size is the limit if it may not. The last cut must
 /// outlast an outage of any length, so there is none by time.
-const CONFIGS: [(&str, &str); 6] = [
+const CONFIGS: [(&str, &str); 4] = [
     ("cleanup.policy", "delete"),
     ("retention.ms", "-1"),
     ("retention.bytes", "1073741824"),
-    ("segment.bytes", "67108864"),
-    ("segment.ms", "600000"),
     ("max.message.bytes", "1048588"),
 ];
+/// Small segments only free the disk sooner. Some hosted services reject these settings.
+const SMALL_SEGMENTS: [(&str, &str); 2] = [("segment.bytes", "67108864"), ("segment.ms", "600000")];
 
 /// Creates the topic if it is missing, or deletes it if somebody could read it who may not read all target topics.
 /// Returns why there is none.
@@ -47,20 +45,39 @@ pub(super) fn provide(view: &JournalView, admin: &dyn ClusterAdmin) -> Result<Op
     let Some(replication_factor) = described.iter().flatten().map(|topic| topic.replication_factor).max() else {
         return Ok(Some("the route has not created a topic yet".to_owned()));
     };
-    let of_targets = admin.topic_configs(&targets).unwrap_or_default();
-    let min_in_sync = of_targets.iter().flatten().filter_map(|configs| configs.value(MIN_IN_SYNC)?.parse::<u16>().ok());
-    let mut configs = BTreeMap::from(CONFIGS.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    configs.extend(min_in_sync.max().map(|count| (MIN_IN_SYNC.to_owned(), count.to_string())));
-    match admin.create_topic(&NewTopic { name: name.clone(), partitions: 1, replication_factor, configs }) {
+    let min_in_sync = min_in_sync(&targets, admin);
+    let create = |optional: &[(&str, &str)]| {
+        let configs =
+            CONFIGS.iter().chain(optional).copied().chain(min_in_sync.as_deref().map(|count| (MIN_IN_SYNC, count)));
+        let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        admin.create_topic(&NewTopic { name: name.clone(), partitions: 1, replication_factor, configs })
+    };
+    let created = match create(&SMALL_SEGMENTS) {
+        Err(error) if error.kind == ErrorKind::InvalidConfig => create(&[]),
+        created => created,
+    };
+    match created {
         Err(error) if error.is_retryable() => Err(error),
         Err(error) if matches!(error.kind, ErrorKind::TopicDenied | ErrorKind::ClusterDenied) => {
             Ok(Some(permissions(name)))
         }
-        Err(error) if error.kind != ErrorKind::TopicExists => {
-            Ok(Some(format!("the target refuses the journal ({error}); create topic {name} there, with one partition")))
-        }
+        Err(error) if error.kind != ErrorKind::TopicExists => Ok(Some(format!(
+            "the target refuses the journal ({error}); create topic {name} there, with one partition and a \
+             retention that outlasts any outage"
+        ))),
         _ => Ok(None),
     }
+}
+
+/// The greatest `min.insync.replicas` of these topics, unless the journal inherits it. Some hosted services reject even
+/// their default.
+fn min_in_sync(targets: &[TopicName], admin: &dyn ClusterAdmin) -> Option<String> {
+    let of_targets = admin.topic_configs(targets).unwrap_or_default();
+    let counts = of_targets.iter().flatten().filter_map(|configs| {
+        let is_inherited = !is_set(configs, MIN_IN_SYNC);
+        Some((configs.value(MIN_IN_SYNC)?.parse::<u16>().ok()?, is_inherited))
+    });
+    counts.max().filter(|(_, is_inherited)| !is_inherited).map(|(count, _)| count.to_string())
 }
 
 fn permissions(name: &TopicName) -> String {
