@@ -3,7 +3,7 @@
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents;
 use replisome_tests::fleet::TIMEOUT;
-use replisome_tests::groups::{records, wait_for_offsets, write_ledger};
+use replisome_tests::groups::{FROZEN, records, wait_for_offsets, write_ledger};
 use replisome_tests::load::{fill, millis_ago};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
@@ -239,6 +239,27 @@ fn identical_offsets_continue_after_copies_with_other_offsets() {
     sites.add_route("r", "unshifted", "--offsets identical");
     sites.assert_each_once(topic, &[West]);
     sites.wait_for_offset(East, group, topic, Some(5));
+}
+
+#[test]
+fn identical_offsets_do_not_continue_after_copies_that_lack_earlier_keys() {
+    let topic = "keyless-table";
+    let sites = Sites::start();
+    sites.admin(West).create_topic(topic, 1, &FROZEN);
+    let earlier = sites.write(West, topic, 5);
+    sites.add_route("old", "keyless", "--offsets identical --start latest");
+    let later = sites.write_and_wait(West, topic, 3);
+    remove(&sites, "old", West);
+    let route = format!("r {WEST_TO_EAST} --include keyless-.* --offsets identical");
+    let plan = sites.json(&format!("route plan {route}")).to_string();
+    assert!(plan.contains("continues after 3 records that the target already has, unless a worker finds"), "{plan}");
+    sites.ok(&format!("route add {route}"));
+    sites.ok("route wait r");
+    assert_eq!(sites.ids(East, topic), [later.clone(), earlier, later].concat());
+    sites.wait_for_finding("are not identical", &[topic]);
+    wait::until_true("an event reports the repeats", TIMEOUT, || {
+        sites.ok("event list --route r").contains("can be there twice")
+    });
 }
 
 #[test]

@@ -105,6 +105,12 @@ impl Mistake {
 }
 
 impl Choices {
+    /// Whether a new route wants the keys that its predecessor's late start has left out. Markers have taken their offsets,
+    /// so it can only copy the topic again.
+    pub fn copies_earlier_keys(&self) -> bool {
+        self.makes_any(REDEPLOYMENTS) && self.has(Identical) && self.has(StartLatest) && self.is_compacted()
+    }
+
     pub fn mistakes(&self) -> Vec<Mistake> {
         /// The weight of making no mistake of a kind.
         const CAREFUL: usize = 3;

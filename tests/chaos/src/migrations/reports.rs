@@ -76,6 +76,10 @@ const MEANINGS: &[Meaning] = &[
     failed("offsets-differ", |choices, report| strands_records(choices, report) && !report.is_failover),
     failed("offsets-beyond-copies", is_failover),
     failed("transactions-torn", is_failover),
+    says("not-consistent", "the target refuses the journal", refuses_journal),
+    says("not-consistent", "the route has no journal", refuses_journal),
+    // The applications end their transactions with that version.
+    says("not-consistent", "transactions version 1", |choices, _| choices.is_transactional()),
     failed("repeated-records", |choices, report| choices.has(Failback) && report.route == Route::MAIN.reverse()),
     // Applications that move one by one.
     failed("groups-stayed", |choices, report| {
@@ -141,6 +145,7 @@ const MEANINGS: &[Meaning] = &[
     says(ANY_CODE, "would replace the timestamps of the records for good", restamps).may(&[Restamped]),
     says(ANY_CODE, "to copy all records again, behind these copies", lacks_first_records).may(&[MissingKey]),
     // Existing copies.
+    says("note", "unless a worker finds", copies_earlier_keys).may(&[Duplicated, Reordered]),
     says("note", "continues after", |choices, report| {
         choices.makes(AddAgain) || choices.has(SwitchAndReplaceRoute) && report.route.source == Site::East
     }),
@@ -148,6 +153,8 @@ const MEANINGS: &[Meaning] = &[
         choices.makes_any(REDEPLOYMENTS) && lacks_first_records(choices, report)
     })
     .may(&[MissingKey]),
+    says("event", "differ from the source", copies_earlier_keys).may(&[Duplicated, Reordered]),
+    failed("offsets-differ", copies_earlier_keys).may(&[Duplicated, Reordered]),
     // The contents of topics.
     says("event", "the source has other records than the target", compacts_during_fault).may(COPIED_TWICE),
     says("event", "the source lacks records that the target has", compacts_during_fault).may(COPIED_TWICE),
@@ -349,6 +356,11 @@ fn is_failover(_: &Choices, report: &Report) -> bool {
     report.is_failover
 }
 
+/// Event Hubs would let the journal expire. Confluent Cloud accepts only three replicas, and its imitation has one broker.
+fn refuses_journal(choices: &Choices, report: &Report) -> bool {
+    choices.has_any(&[EventHubs, ConfluentCloud]) && report.route.target == Site::East
+}
+
 /// They also take offsets at west.
 fn strands_records(choices: &Choices, _: &Report) -> bool {
     choices.has_any(FAILOVERS) || choices.has(ChainTail)
@@ -380,6 +392,10 @@ fn is_paused_by_failover(choices: &Choices, report: &Report) -> bool {
 fn lacks_first_records(choices: &Choices, _: &Report) -> bool {
     choices.has_any(&[StartLatest, CutTarget, ShorterTarget])
         || choices.has(ShortenRetention) && choices.is_transactional()
+}
+
+fn copies_earlier_keys(choices: &Choices, report: &Report) -> bool {
+    choices.copies_earlier_keys() && report.route == Route::MAIN
 }
 
 fn lacks_room_for_markers(choices: &Choices, _: &Report) -> bool {

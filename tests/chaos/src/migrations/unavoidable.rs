@@ -83,11 +83,18 @@ const TO_ACCEPT: &[Row] = &[
 
 /// `None` if this migration need not have the harm.
 pub fn cause(choices: &Choices, harm: Harm) -> Option<&'static str> {
-    [CHOSEN, OF_LOSSES, TO_ACCEPT].into_iter().find_map(|rows| find(rows, choices, harm))
+    chosen(choices, harm).or_else(|| [OF_LOSSES, TO_ACCEPT].into_iter().find_map(|rows| find(rows, choices, harm)))
 }
 
 pub fn needs_consent(choices: &Choices, harm: Harm) -> bool {
-    [CHOSEN, OF_LOSSES].into_iter().all(|rows| find(rows, choices, harm).is_none())
+    chosen(choices, harm).is_none() && find(OF_LOSSES, choices, harm).is_none()
+}
+
+fn chosen(choices: &Choices, harm: Harm) -> Option<&'static str> {
+    if choices.copies_earlier_keys() && matches!(harm, Duplicated | Reordered) {
+        return Some("a new route copies the keys that --start latest has left out");
+    }
+    find(CHOSEN, choices, harm)
 }
 
 fn find(rows: &[Row], choices: &Choices, harm: Harm) -> Option<&'static str> {

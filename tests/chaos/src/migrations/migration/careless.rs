@@ -112,7 +112,7 @@ impl Migration<'_> {
             self.applications.check_duplicates(*site);
         }
         let has_duplicates = self.applications.model.harms().keys().any(|(_, harm)| *harm == Harm::Duplicated);
-        if has_duplicates && !self.was_interrupted {
+        if has_duplicates && !self.was_interrupted && !self.choices.copies_earlier_keys() {
             return Err("records that the target had already were copied again".to_owned());
         }
         Ok(())

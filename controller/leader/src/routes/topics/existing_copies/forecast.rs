@@ -13,7 +13,7 @@ use model::command_log::CommandLog;
 use model::condition::{Code, Condition};
 
 use super::contents::{Filled, foreign_records};
-use super::report::{self, TopicCopies};
+use super::report::{self, CopyCount, TopicCopies};
 use super::search::{Searcher, Subject, TASK, log_offsets};
 use super::{copies_again, has_other_route, is_left_to_workers, is_refusal, is_searched};
 use crate::clusters::ClusterAccess;
@@ -26,8 +26,7 @@ use crate::routes::topics::view::RouteView;
 #[derive(Default)]
 pub(crate) struct Searches {
     pub contents: BTreeMap<TopicName, Contents>,
-    /// How many of those are copies.
-    pub copies: BTreeMap<TopicName, u64>,
+    pub copies: BTreeMap<TopicName, CopyCount>,
     pub conditions: Vec<Condition>,
 }
 
@@ -103,11 +102,13 @@ impl Searches {
             self.conditions.extend((!copies.is_empty()).then(|| report::ignored(reporter)));
             return;
         }
-        if !is_left_to_workers(view, &copies) {
+        let workers_compare = is_left_to_workers(view, &copies);
+        if !workers_compare {
             contents.ambiguous = report::ambiguous(reporter, &copies);
             contents.incomplete = report::known_gap(topic, &copies);
         }
-        self.copies.insert(topic.clone(), report::records(&copies));
+        self.copies
+            .insert(topic.clone(), CopyCount { records: report::records(&copies), is_unconfirmed: workers_compare });
         if contents.ambiguous.is_none() && contents.incomplete.is_none() {
             let incomplete = report::incomplete(reporter, &copies);
             self.conditions.extend(incomplete.map(|text| reporter.failed(Code::CopiesIncomplete, text, String::new())));

@@ -38,7 +38,7 @@ use tokio::time::Instant;
 
 use self::contents::{Filled, foreign_records};
 use self::progress::{Progress, Stage};
-use self::report::TopicCopies;
+use self::report::{CopyCount, TopicCopies};
 use self::search::{LogOffsets, Searcher, Subject, TASK, log_offsets};
 use super::admission::{Contents, Foreign, other_replicator};
 use super::observe::Observed;
@@ -169,7 +169,8 @@ impl CopyFinder {
                 inspection.warnings.push(event(report::unreadable(&reporter, error)));
             }
             if !start_after.is_empty() {
-                let continues = report::continues(report::records(&start_after));
+                let records = report::records(&start_after);
+                let continues = report::continues(CopyCount { records, is_unconfirmed: false });
                 inspection.events.push(event(format!("topic {topic} {continues}")));
                 inspection.warnings.extend(report::incomplete(&reporter, &start_after).map(event));
             }

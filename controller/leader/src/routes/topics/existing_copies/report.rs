@@ -15,8 +15,17 @@ use crate::routes::topics::settings::gap_report::Reporter;
 /// The partitions of a topic whose targets have copies.
 pub(crate) type TopicCopies = BTreeMap<Partition, ExistingCopies>;
 
-pub(crate) fn continues(records: u64) -> String {
-    format!("continues after {} that the target already has", counted(records, "record"))
+/// How many records of a target are copies.
+#[derive(Clone, Copy)]
+pub(crate) struct CopyCount {
+    pub records: u64,
+    /// Whether a worker has yet to compare the records. It copies again from the first difference on.
+    pub is_unconfirmed: bool,
+}
+
+pub(crate) fn continues(CopyCount { records, is_unconfirmed }: CopyCount) -> String {
+    let condition = if is_unconfirmed { ", unless a worker finds that a record differs or is missing" } else { "" };
+    format!("continues after {} that the target already has{condition}", counted(records, "record"))
 }
 
 pub(crate) fn records(copies: &TopicCopies) -> u64 {

@@ -23,7 +23,7 @@ use crate::routes::topics::admission::{Evidence, admit, compares_acls};
 use crate::routes::topics::change::Change;
 use crate::routes::topics::existing_copies::forecast::{Searches, not_searched};
 use crate::routes::topics::existing_copies::has_other_route;
-use crate::routes::topics::existing_copies::report::continues;
+use crate::routes::topics::existing_copies::report::{CopyCount, continues};
 use crate::routes::topics::selection::{Selected, describe_with_permissions};
 use crate::routes::topics::settings::gap_report::Reporter;
 use crate::routes::topics::view::RouteView;
@@ -38,7 +38,7 @@ pub struct Forecast {
     /// The topics without a first copy, with their target names.
     topics: BTreeMap<TopicName, (TopicName, Evidence)>,
     /// How many copies their targets have, if they have records.
-    copies: BTreeMap<TopicName, u64>,
+    copies: BTreeMap<TopicName, CopyCount>,
     conditions: Vec<Condition>,
 }
 
@@ -130,8 +130,10 @@ impl Forecast {
             match (change.action, waiting.get(topic), self.copies.get(topic)) {
                 (PlanAction::Copy, Some(reason), _) => *change = wait(reason),
                 (PlanAction::Create, Some(reason), _) => further.push(wait(reason)),
-                (PlanAction::Copy, None, Some(0)) => change.detail += "; behind the other records that the target has",
-                (PlanAction::Copy, None, Some(records)) => change.detail += &format!("; {}", continues(*records)),
+                (PlanAction::Copy, None, Some(CopyCount { records: 0, .. })) => {
+                    change.detail += "; behind the other records that the target has"
+                }
+                (PlanAction::Copy, None, Some(count)) => change.detail += &format!("; {}", continues(*count)),
                 _ => {}
             }
         }
@@ -142,10 +144,12 @@ impl Forecast {
     /// For `route add`.
     fn notes(mut self) -> Vec<Note> {
         let waiting = self.waiting();
-        self.copies.retain(|topic, _| !waiting.contains_key(topic));
-        let records: u64 = self.copies.values().sum();
-        let mut notes =
-            Vec::from_iter((records > 0).then(|| format!("the route {}", continues(records))).map(Note::from));
+        self.copies.retain(|topic, count| count.records > 0 && !waiting.contains_key(topic));
+        let total = self.copies.into_values().reduce(|one, other| CopyCount {
+            records: one.records + other.records,
+            is_unconfirmed: one.is_unconfirmed || other.is_unconfirmed,
+        });
+        let mut notes = Vec::from_iter(total.map(|total| Note::from(format!("the route {}", continues(total)))));
         notes.extend(merge_topics(self.conditions).iter().map(Note::from));
         // Only topics with the same cause share a note.
         let mut by_cause = BTreeMap::<_, Vec<_>>::new();
