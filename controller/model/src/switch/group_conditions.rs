@@ -109,7 +109,7 @@ fn role_condition(group: &Group, route: &RouteName, Groups { source, target, .. 
             "has members at the source; what they read after the switch is read again at the target",
             "stop them first",
         ),
-        // This comes first, because the switch of its other topics would not end it.
+        // This comes first, because the group would still stay after its other topics are switched.
         Role::Stays if group.stays_inexact => {
             let detail = format!("stays at cluster {source}, because it would read records again at cluster {target}");
             Condition::failed(Code::GroupsStayed, detail, stayed())

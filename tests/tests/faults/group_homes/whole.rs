@@ -1,5 +1,6 @@
 //! A group moves as a whole: over several routes, and with whatever it has read away from its home.
 
+use replisome_tests::groups::FROZEN;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
 use serde_json::json;
@@ -93,6 +94,43 @@ fn jobs_that_rest_during_a_cancel_or_the_end_take_their_last_run_along() {
     sites.ok(&format!("{command} --offsets-from west"));
     assert_eq!(sites.offset(East, both, topic), Some(40));
     sites.wait_for_no_finding("rested-");
+}
+
+#[test]
+fn a_group_of_the_target_stays_at_home_when_its_topic_joins_a_rolling_switch() {
+    let [topic, group] = ["joined-retries", "joined-reader"];
+    let mut sites = Sites::start();
+    sites.create_topic(West, "joined-orders", 1, 10);
+    sites.add_route("r", "joined", "");
+    sites.ok("route switch r --rolling");
+    let write_and_read = |count| {
+        let member = sites.start_member(East, group, topic);
+        member.wait_for(&sites.write(East, topic, count));
+        member.stop();
+    };
+    // While the topic is compacted, only the reverse route has it.
+    sites.admin(East).create_topic(topic, 1, &FROZEN);
+    write_and_read(6);
+    sites.wait_until_copied(topic);
+    sites.wait_for_offset(West, group, topic, Some(6));
+
+    for side in Side::BOTH {
+        sites.admin(side).replace_topic_configs(topic, &[("cleanup.policy", "delete")]);
+    }
+    wait_for_value("the homes in the forward route", &json!(["east"]), || {
+        sites.json("group list --route r").as_array().unwrap().iter().map(|row| row["home"].clone()).collect()
+    });
+    write_and_read(4);
+    sites.wait_for_offset(West, group, topic, Some(10));
+    sites.wait_for_no_finding("joined-");
+
+    // It has had no member at its new home yet, and the next leader must leave it there.
+    move_exactly(&sites, group, West);
+    sites.kill_leader();
+    sites.write_and_wait(East, topic, 5);
+    assert_eq!(sites.consume(West, group, topic, ALL).len(), 5);
+    sites.wait_for_offset(East, group, topic, Some(15));
+    assert_eq!(home(&sites, "r", group), "west");
 }
 
 #[test]

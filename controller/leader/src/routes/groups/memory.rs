@@ -46,6 +46,8 @@ pub(super) struct Memory {
 pub(super) struct GroupMemory {
     pub group_type: GroupType,
     home: Side,
+    /// Whether `GroupStatus::is_listed` was true in a sync since the group got this home.
+    pub was_listed: bool,
     pub synced: SyncedOffsets,
     /// A commit at the standby that has failed, and may have been applied.
     pub unconfirmed: Offsets,
@@ -120,6 +122,7 @@ impl GroupMemory {
         Self {
             group_type: GroupType::Consumer,
             home,
+            was_listed: false,
             synced: SyncedOffsets::default(),
             unconfirmed: Offsets::new(),
             has_members: BySide::default(),

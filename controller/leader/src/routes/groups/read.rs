@@ -17,6 +17,7 @@ use model::name_matcher::NameMatcher;
 use super::commits::{Lead, StandbyOffsets};
 use super::group_types::{self, CommittedOffsets};
 use super::memory::{GroupMemory, Memory, Offsets};
+use super::move_requests::RouteMoves;
 use super::status::{GroupState, GroupStatus, Position, RereadReason, Running};
 use super::unnamed::is_refusal;
 use super::view::GroupsView;
@@ -192,6 +193,7 @@ impl GroupReader {
         view: &GroupsView,
         clusters: BySide<&Cluster>,
         lists: &Lists<'_>,
+        requested: &RouteMoves,
         memory: &mut Memory,
         now: Instant,
     ) -> Result<Vec<Group>, Error> {
@@ -225,6 +227,7 @@ impl GroupReader {
             let Some(at_home) = responses[home].take() else { continue };
             let at_standby = responses[home.other()].take();
             let was_known = memory.groups.contains_key(name);
+            let is_new = memory.has_synced && memory.groups.get(name).is_none_or(|known| !known.was_listed);
             // The route may lack the permission to look for a group that only the target has.
             let is_expected = was_known || home == Side::Target || lists.get(home, name).is_some();
             let is_ours = |response: &Response| response.as_ref().is_ok_and(|found| is_of_replisome(&found.offsets));
@@ -236,6 +239,16 @@ impl GroupReader {
             match at_home {
                 Ok(at_home) => {
                     group.set_home_offsets(view, &at_home);
+                    // Without its positions, a move with `--offsets-from` the source would delete the offsets at the target.
+                    let request = requested.moves.get(name).filter(|request| !request.is_dry_run);
+                    let takes_offsets_from_home =
+                        request.is_some_and(|request| request.takes_offsets_from(view.cluster(home)));
+                    if is_new
+                        && !takes_offsets_from_home
+                        && group.has_only_offsets_of_reverse_route(view, lists, at_standby.as_ref())
+                    {
+                        group.status.positions.clear();
+                    }
                     if home == Side::Source {
                         memory.restore_from_switch(name, &group.status.positions, &mut group.memory.synced);
                     }
@@ -246,6 +259,7 @@ impl GroupReader {
                 }
                 Err(error) => group.status.state = GroupState::Failing(error),
             }
+            group.memory.was_listed |= group.status.is_listed();
             if group.status.is_listed() || !group.status.standby_only.is_empty() {
                 self.apply_own_filter(&mut group);
                 groups.push(group);
@@ -436,6 +450,28 @@ impl Group {
         // Another route syncs a switched topic, until it is switched back.
         memory.synced.at_home.retain(|partition, _| view.has_topic(home, &partition.topic));
         memory.synced.at_standby.retain(|partition, _| view.has_topic(home.other(), &partition.topic));
+    }
+
+    /// Until a topic of the target joins a rolling switch, the reverse route syncs its groups to the source. Those
+    /// commits do not make the source the home of a group that has only ever had members at the target. A group that
+    /// was moved to the source looks the same, so ask only about one that is new to the route.
+    fn has_only_offsets_of_reverse_route(
+        &self,
+        view: &GroupsView,
+        lists: &Lists<'_>,
+        at_standby: Option<&Response>,
+    ) -> bool {
+        let status = &self.status;
+        let Some(Ok(at_standby)) = at_standby else { return false };
+        let committed = BTreeSet::from_iter(at_standby.offsets.iter().map(|(partition, _)| partition));
+        let is_from_target = |position: &Position| {
+            view.has_joined_from_target(&position.source.topic) && committed.contains(&position.target)
+        };
+        let is_simple = |side: Side| lists.get(side, &status.name).map(|listed| listed.is_simple);
+        status.home == Side::Source
+            && status.positions.iter().all(is_from_target)
+            && is_simple(Side::Source) == Some(true)
+            && is_simple(Side::Target) == Some(false)
     }
 
     fn set_standby_offsets(&mut self, view: &GroupsView, cluster: &Cluster, response: Response) {

@@ -142,7 +142,7 @@ impl Syncer {
             self.reader.forget();
         }
         let lists = Lists::read(view, clusters, &memory)?;
-        let mut groups = self.reader.read(view, clusters, &lists, &mut memory, now)?;
+        let mut groups = self.reader.read(view, clusters, &lists, requested, &mut memory, now)?;
         let has_committed = self.translate_and_commit(input, &lists, &mut groups, now);
         let unrequested = || groups.iter().filter(|group| !requested.concern(&group.status.name));
         let followed = unrequested().filter(|group| self.has_followed_switch(view, &lists, group));

@@ -79,6 +79,8 @@ pub(super) struct SyncedTopic {
     /// False if it waits, or its target has copies of a deleted topic.
     is_intact: bool,
     is_rolling: bool,
+    /// See `State::has_joined_from_target`.
+    has_joined_from_target: bool,
 }
 
 /// A route from the target to the source where no switch has reversed either.
@@ -165,7 +167,7 @@ impl GroupsView {
             sources: copied.iter().map(|&(name, topic)| (topic.target.clone(), name.clone())).collect(),
             topics: copied
                 .iter()
-                .filter_map(|&(name, topic)| Some((name.clone(), SyncedTopic::of(route, name, topic)?)))
+                .filter_map(|&(name, topic)| Some((name.clone(), SyncedTopic::of(state, &incarnation.0, name, topic)?)))
                 .collect(),
             shared: shared_targets(state, links),
             flows: Flows::of(state, name),
@@ -242,6 +244,11 @@ impl GroupsView {
         self.topic(side, name).is_some_and(|topic| topic.is_rolling)
     }
 
+    /// Whether the reverse route had this topic of the source first.
+    pub fn has_joined_from_target(&self, name: &TopicName) -> bool {
+        self.topics.get(name).is_some_and(|topic| topic.has_joined_from_target)
+    }
+
     /// The copied partitions of a topic of this cluster.
     pub fn partitions(&self, side: Side, name: &TopicName) -> Vec<TopicPartition> {
         let count = self.topic(side, name).map_or(0, |topic| topic.partitions);
@@ -311,14 +318,15 @@ fn find_opposite_routes(state: &State, route: &Route) -> Vec<OppositeRoute> {
 }
 
 impl SyncedTopic {
-    fn of(route: &Route, name: &TopicName, topic: &Topic) -> Option<Self> {
+    fn of(state: &State, route: &RouteName, name: &TopicName, topic: &Topic) -> Option<Self> {
         let facts = topic.facts?;
         Some(Self {
             target: topic.target.clone(),
             ids: BySide { source: facts.source_topic_id, target: facts.target_topic_id },
             partitions: facts.partitions,
             is_intact: topic.waiting.is_none() && !topic.follows_deleted_topic,
-            is_rolling: route.rolling.as_ref().is_some_and(|rolling| rolling.topics.contains(name)),
+            is_rolling: state.rolling_role(route, name) == Some(RollingRole::Forward),
+            has_joined_from_target: state.has_joined_from_target(route, name, topic),
         })
     }
 }
