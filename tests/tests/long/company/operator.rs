@@ -110,6 +110,7 @@ impl Operator {
     }
 
     fn take_step(&self, teams: &mut Teams<'_>, text: &str, command: &str) {
+        assert!(!command.contains("--dry-run"), "each group can move exactly: {text}");
         let producers = text.split(';').find(|clause| clause.contains("move the producers of")).unwrap_or_default();
         let is_named = |application: &Application| application.writes.is_some_and(|topic| producers.contains(topic));
         for name in at_west(teams, |application| application.reads.is_empty() && is_named(application)) {

@@ -155,6 +155,17 @@ impl<'a> Homes<'a> {
         whole.left_out(cluster).into_iter().find(|topic| is_new(topic) && is_selected(topic))
     }
 
+    /// The topics of the group at its home that a route has taken over since its last sync, such as in a switch.
+    pub fn unread_topics<'g>(&self, whole: &WholeGroup<'g>, home: &ClusterName) -> BTreeSet<&'g TopicName> {
+        let at_home = || whole.parts.iter().filter(|part| part.home == home).map(|part| part.group);
+        let mut topics = whole.left_out(home);
+        topics.retain(|topic| {
+            at_home().any(|group| self.is_synced_at(home, &group.name, topic))
+                && at_home().flat_map(|group| &group.beyond_copy).all(|partition| partition.topic != **topic)
+        });
+        topics
+    }
+
     /// Whether a planned switch of this topic is in progress.
     pub fn is_switching(&self, route: &RouteName, topic: &TopicName) -> bool {
         is_switching(&self.state.routes()[route], topic)
@@ -266,8 +277,13 @@ impl<'a> Homes<'a> {
         })
     }
 
+    /// For a group of this route.
     fn is_synced(&self, group: &GroupStatus, topic: &TopicName) -> bool {
-        self.syncing(self.cluster(group.home), topic).into_iter().any(|route| self.has_group(route, &group.name))
+        self.is_synced_at(self.cluster(group.home), &group.name, topic)
+    }
+
+    fn is_synced_at(&self, cluster: &ClusterName, group: &str, topic: &TopicName) -> bool {
+        self.syncing(cluster, topic).into_iter().any(|route| self.has_group(route, group))
     }
 
     /// The result of a sync spares the compilation of the patterns.
@@ -325,4 +341,44 @@ pub fn home_of<'a>(route: &'a Route, group: &str) -> &'a ClusterName {
 pub fn selects(route: &Route, group: &str) -> bool {
     let matcher = route.settings.groups.as_ref().and_then(|filter| NameMatcher::new(filter).ok());
     matcher.is_some_and(|matcher| matcher.selects(group) != Ok(false))
+}
+
+#[cfg(test)]
+mod tests {
+    use common::config::RouteSettings;
+    use common::ids::{Partition, TopicPartition};
+    use model::table::fixtures::{cluster, done, fleet, ready, route, topic};
+
+    use super::*;
+
+    /// As the first route sees them, if `seen_by` has synced the group.
+    fn unread_topics(state: &State, seen_by: RouteName, group: GroupStatus) -> Vec<TopicName> {
+        let syncs = Syncs::from([(seen_by, SyncResult { groups: [group].into(), ..SyncResult::default() })]);
+        let homes = Homes::of(state, &syncs, &route(0)).unwrap();
+        homes.unread_topics(&homes.whole("g"), homes.cluster(Side::Source)).into_iter().cloned().collect()
+    }
+
+    #[test]
+    fn a_topic_is_unread_only_if_a_route_will_sync_all_its_offsets() {
+        let group = GroupStatus { uncopied_topics: [topic(0), topic(1)].into(), ..GroupStatus::new("g", Side::Source) };
+        assert_eq!(unread_topics(&fleet(), route(0), group.clone()), [topic(0)]);
+        let beyond_copy = [TopicPartition::new(topic(0), Partition(2))].into();
+        assert_eq!(unread_topics(&fleet(), route(0), GroupStatus { beyond_copy, ..group }), []);
+    }
+
+    #[test]
+    fn an_unread_topic_of_the_reverse_route_has_its_name_at_the_home_of_the_group() {
+        let (original, copy) = (topic(2), topic(3));
+        let mut state = fleet();
+        let settings = RouteSettings::new(cluster("b").name, cluster("a").name, "back".into());
+        done(&mut state, table::Command::AddRoute { route: route(1), settings });
+        let mut report = ready(&state, route(1), original.clone(), 2, 1, 0);
+        let table::Command::ReportTopics(topics) = &mut report else { panic!("{report:?} reports no topics") };
+        topics[0].target = copy.clone();
+        done(&mut state, report);
+
+        let group =
+            GroupStatus { uncopied_topics: [original, copy.clone()].into(), ..GroupStatus::new("g", Side::Target) };
+        assert_eq!(unread_topics(&state, route(1), group), [copy]);
+    }
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::by_side::BySide;
-use common::ids::ClusterName;
+use common::ids::{ClusterName, TopicName};
 use common::plural::listed;
 use common::states::{CopyDirection, ExactMove, WriteState};
 use leader::routes::groups::{GroupState, MoveOptions, Position, RereadReason, WholeGroup};
@@ -20,12 +20,13 @@ pub(super) enum Writers {
 
 type Obstacle = (ExactMove, String);
 
-/// For a move to the target. `writers` is by the topics' names at its home.
+/// For a move to the target. `writers` is by the topics' names at its home. See `Homes::unread_topics` for `unread`.
 pub(super) fn predict(
     group: &mut v1::RemainingGroup,
     whole: &WholeGroup<'_>,
     clusters: BySide<&ClusterName>,
     writers: &BTreeMap<String, Writers>,
+    unread: &BTreeSet<&TopicName>,
 ) {
     let topics = BTreeSet::from_iter(whole.positions().map(|position| position.source.topic.as_str()));
     let written_by = |wanted: Writers| {
@@ -54,7 +55,10 @@ pub(super) fn predict(
         let skips_records = whole.positions().any(|position| position.preexisting_offsets > 0);
         obstacles.push((if skips_records { ExactMove::No } else { ExactMove::NotYet }, why));
     }
-    if let Some(topic) = whole.left_out(clusters.source).first() {
+    if let Some(topic) = unread.first() {
+        obstacles.push((ExactMove::Unknown, format!("its offsets in {topic} are not read yet")));
+    }
+    if let Some(topic) = whole.left_out(clusters.source).difference(unread).next() {
         obstacles.push((ExactMove::No, format!("no route copies its offsets in {topic}")));
     }
     obstacles.extend(whole.parts.iter().filter_map(|part| in_state(&part.group.state)));
@@ -110,6 +114,10 @@ impl Writers {
 
 #[cfg(test)]
 mod tests {
+    use common::reason::Side;
+    use leader::routes::groups::{GroupStatus, Part};
+    use model::table::fixtures::{cluster, route, topic};
+
     use super::*;
 
     #[test]
@@ -137,8 +145,27 @@ mod tests {
         for (refusal, expected) in [("", ExactMove::Unknown), ("it is a share group", ExactMove::No)] {
             let mut group = v1::RemainingGroup { move_refusal: refusal.into(), ..Default::default() };
             let clusters = BySide { source: "west", target: "east" }.map(|name| name.parse().unwrap());
-            predict(&mut group, &WholeGroup { parts: Vec::new() }, clusters.as_ref(), &BTreeMap::new());
+            predict(
+                &mut group,
+                &WholeGroup { parts: Vec::new() },
+                clusters.as_ref(),
+                &BTreeMap::new(),
+                &BTreeSet::new(),
+            );
             assert_eq!(group.exact_move(), expected);
+        }
+    }
+
+    #[test]
+    fn a_topic_that_is_left_out_rules_an_exact_move_out_unless_it_is_only_unread() {
+        let (route, topic, source, target) = (route(0), topic(0), cluster("a").name, cluster("b").name);
+        let status = GroupStatus { uncopied_topics: [topic.clone()].into(), ..GroupStatus::new("g", Side::Source) };
+        let part = Part { route: &route, home: &source, standby: &target, rolling: None, group: &status };
+        let whole = WholeGroup { parts: vec![part] };
+        for (unread, expected) in [(BTreeSet::new(), ExactMove::No), ([&topic].into(), ExactMove::Unknown)] {
+            let mut group = v1::RemainingGroup::default();
+            predict(&mut group, &whole, BySide { source: &source, target: &target }, &BTreeMap::new(), &unread);
+            assert_eq!(group.exact_move(), expected, "{}", group.exact_move_reason);
         }
     }
 }

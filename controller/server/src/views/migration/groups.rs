@@ -73,7 +73,8 @@ fn predict_moves(state: &State, view: &mut View) -> Result<(), RequestError> {
     let homes = Homes::of(state, &view.syncs, &route).ok_or(Rejection::UnknownRoute(route))?;
     for group in &mut view.migration.groups {
         let whole = homes.whole(&group.name);
-        exact_move::predict(group, &whole, BySide::from_fn(|side| homes.cluster(side)), &view.writers);
+        let clusters = BySide::from_fn(|side| homes.cluster(side));
+        exact_move::predict(group, &whole, clusters, &view.writers, &homes.unread_topics(&whole, clusters.source));
     }
     Ok(())
 }
