@@ -220,11 +220,19 @@ impl Child {
 
     /// Peak resident memory (VmHWM) so far, in bytes.
     pub fn rss_peak_bytes(&mut self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let kib = line.and_then(|text| text.trim().trim_end_matches(" kB").parse::<u64>().ok()).unwrap_or(0);
-        self.rss_peak_bytes = self.rss_peak_bytes.max(kib * 1024);
+        self.rss_peak_bytes = self.rss_peak_bytes.max(self.status_bytes("VmHWM:").unwrap_or(0));
         self.rss_peak_bytes
+    }
+
+    /// The resident pages of the running program and of its libraries (RssFile), in bytes.
+    pub fn rss_file_bytes(&self) -> u64 {
+        self.status_bytes("RssFile:").expect("the process runs")
+    }
+
+    fn status_bytes(&self, label: &str) -> Option<u64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).ok()?;
+        let text = status.lines().find_map(|line| line.strip_prefix(label))?;
+        Some(text.trim().trim_end_matches(" kB").parse::<u64>().ok()? * 1024)
     }
 }
 

@@ -163,6 +163,11 @@ impl Replisome {
         self.child.rss_peak_bytes()
     }
 
+    /// The resident pages of the running program and of its libraries, in bytes.
+    pub fn rss_file_bytes(&self) -> u64 {
+        self.child.rss_file_bytes()
+    }
+
     /// The end of its output, for failure messages.
     pub fn tail(&self) -> String {
         let end = |name| scratch::tail(&self.scratch.path().join(name), 30);

@@ -14,6 +14,8 @@ use replisome_tests::{kafka_tools, wait};
 const MIB: u64 = 1 << 20;
 /// The default of `--memory`.
 const LIMIT: u64 = 96 * MIB;
+/// Half of what the manual plans for the process. The other half is for the pages of the program that are in use.
+const PROCESS_BYTES: u64 = 30 * MIB;
 const TOPIC_PARTITIONS: i32 = 500;
 /// The backlog of all partitions together, in records of 1,000 bytes.
 const RECORDS: i32 = 1_000_000;
@@ -52,12 +54,13 @@ fn a_backlog_in_many_partitions_stays_within_the_memory_limit() {
             wait::pass(Duration::from_secs(1));
             stored_bytes() > before + COPIED_BYTES
         });
-        let peak = running.rss_peak_bytes();
+        // The pages of the program depend on its build and on the kernel, which can reclaim them.
+        let peak = running.rss_peak_bytes() - running.rss_file_bytes();
         running.kill();
         println!("{engine}, {partitions} partitions: {} MiB", peak / MIB);
         peak
     });
-    let allowed = LIMIT + 60 * MIB + u64::from(partitions.unsigned_abs()) * (10 << 10);
+    let allowed = LIMIT + PROCESS_BYTES + u64::from(partitions.unsigned_abs()) * (10 << 10);
     assert!(
         peaks.iter().all(|peak| *peak <= allowed),
         "{peaks:?} bytes with {:?}, and {allowed} are allowed",
