@@ -55,7 +55,11 @@ fn use_the_kept_fleet(demo: &mut Replisome, report: &Value) {
     let workers: Vec<&Value> = processes.iter().filter(|process| process["role"] == "worker").collect();
     assert_eq!((processes.len(), workers.len()), (7, 3), "{report:#}");
 
-    let status = run_cli(&["status", "--controllers", text("controllers")], &[]).stdout;
+    // While a busy machine delays the leader, a follower shows a page without routes.
+    let status = wait::until("the leader shows the status", TIMEOUT, || {
+        let status = run_cli(&["status", "--controllers", text("controllers")], &[]).stdout;
+        (!status.contains("[not-leader]")).then_some(status)
+    });
     assert!(status.contains("west-east") && !status.contains("group-sync-failed"), "{status}");
 
     let kill = format!("kill -9 {}", workers[0]["pid"]);
