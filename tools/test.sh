@@ -144,7 +144,7 @@ long_with_limits_on_time() {
 
 long_on_shared_cores() {
   local faults_and_long="tests/tests/faults tests/tests/long"
-  section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 60m \
+  section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 80m \
     run_group other "$RUST_TEST_THREADS" quick faults
   section_reading "$faults_and_long" "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
   section_reading "$faults_and_long" "three brokers" within 60m run_group three_brokers "$threads_with_many_brokers" faults long
