@@ -97,30 +97,34 @@ fn jobs_that_rest_during_a_cancel_or_the_end_take_their_last_run_along() {
 }
 
 #[test]
-fn a_group_of_the_target_stays_at_home_when_its_topic_joins_a_rolling_switch() {
-    let [topic, group] = ["joined-retries", "joined-reader"];
+fn groups_keep_their_homes_when_their_topic_joins_a_rolling_switch_from_the_target() {
+    let [topic, group, mover] = ["joined-retries", "joined-reader", "joined-mover"];
     let mut sites = Sites::start();
     sites.create_topic(West, "joined-orders", 1, 10);
     sites.add_route("r", "joined", "");
     sites.ok("route switch r --rolling");
-    let write_and_read = |count| {
-        let member = sites.start_member(East, group, topic);
-        member.wait_for(&sites.write(East, topic, count));
-        member.stop();
+    let write_and_read = |count, groups: &[&str]| {
+        let written = sites.write(East, topic, count);
+        for group in groups {
+            let member = sites.start_member(East, group, topic);
+            member.wait_for(&written);
+            member.stop();
+        }
     };
     // While the topic is compacted, only the reverse route has it.
     sites.admin(East).create_topic(topic, 1, &FROZEN);
-    write_and_read(6);
+    write_and_read(6, &[group, mover]);
     sites.wait_until_copied(topic);
-    sites.wait_for_offset(West, group, topic, Some(6));
+    [group, mover].iter().for_each(|group| sites.wait_for_offset(West, group, topic, Some(6)));
+    move_exactly(&sites, mover, West);
 
     for side in Side::BOTH {
         sites.admin(side).replace_topic_configs(topic, &[("cleanup.policy", "delete")]);
     }
-    wait_for_value("the homes in the forward route", &json!(["east"]), || {
+    wait_for_value("the homes in the forward route", &json!(["west", "east"]), || {
         sites.json("group list --route r").as_array().unwrap().iter().map(|row| row["home"].clone()).collect()
     });
-    write_and_read(4);
+    write_and_read(4, &[group]);
     sites.wait_for_offset(West, group, topic, Some(10));
     sites.wait_for_no_finding("joined-");
 
@@ -130,7 +134,7 @@ fn a_group_of_the_target_stays_at_home_when_its_topic_joins_a_rolling_switch() {
     sites.write_and_wait(East, topic, 5);
     assert_eq!(sites.consume(West, group, topic, ALL).len(), 5);
     sites.wait_for_offset(East, group, topic, Some(15));
-    assert_eq!(home(&sites, "r", group), "west");
+    assert_eq!([group, mover].map(|group| home(&sites, "r", group)), ["west", "west"]);
 }
 
 #[test]

@@ -454,7 +454,7 @@ impl Group {
 
     /// Until a topic of the target joins a rolling switch, the reverse route syncs its groups to the source. Those
     /// commits do not make the source the home of a group that has only ever had members at the target. A group that
-    /// was moved to the source looks the same, so ask only about one that is new to the route.
+    /// this route has moved to the source looks the same, so ask only about one that is new to the route.
     fn has_only_offsets_of_reverse_route(
         &self,
         view: &GroupsView,
@@ -469,6 +469,7 @@ impl Group {
         };
         let is_simple = |side: Side| lists.get(side, &status.name).map(|listed| listed.is_simple);
         status.home == Side::Source
+            && !view.moved_to_source.contains(&status.name)
             && status.positions.iter().all(is_from_target)
             && is_simple(Side::Source) == Some(true)
             && is_simple(Side::Target) == Some(false)

@@ -42,6 +42,8 @@ pub(super) struct GroupsView {
     /// computes how far they can advance without skipping its records. That limits the other routes' commits.
     pub other_filters: Vec<NameFilter>,
     pub groups_at_target: BTreeMap<String, HomeCause>,
+    /// The groups that are at home at the source according to the reverse route of its rolling switch.
+    pub moved_to_source: BTreeSet<String>,
     /// False while the route is paused, or another route into its topics is switched. The groups may be consuming at the
     /// target then.
     pub is_running: bool,
@@ -157,6 +159,7 @@ impl GroupsView {
             unnamed: Unnamed::of(state, name, route, &links),
             other_filters,
             groups_at_target: route.groups_at_target.clone(),
+            moved_to_source: reverse.iter().flat_map(|reverse| reverse.groups_at_target.keys().cloned()).collect(),
             is_running: !may_consume_at_target,
             is_starting: has_new_topics && route.is_running(),
             deletes: !may_consume_at_target && route.switches.is_empty(),
