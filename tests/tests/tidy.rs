@@ -127,6 +127,8 @@ const UNSAFE_PLACES: &[&str] = &[
     "common/src/allocator.rs",
 ];
 const TOPICS: &str = "controller/leader/src/routes/topics/";
+/// The rules by which log entries are applied.
+const COMMANDS: &str = "controller/model/src/table/commands/";
 /// This file contains the banned words itself.
 const OWN_PATH: &str = "tests/tests/tidy.rs";
 
@@ -241,10 +243,19 @@ fn pure_modules_take_no_lock_even_through_another_type() {
     });
 }
 
+/// With the next format, such a rule would no longer apply to old log entries, and controllers would build different tables.
+#[test]
+fn commands_do_not_depend_on_which_format_is_the_newest() {
+    check("changes its meaning with each format; add a Feature with a fixed number, and ask `supports`", |file| {
+        let is_rule = file.is_in(&[COMMANDS]) && !file.is_test();
+        if is_rule { words(file.product_code(), &["has_newest_format", "NEWEST", "PREVIOUS"]) } else { vec![] }
+    });
+}
+
 /// Otherwise a file would escape its rule when it is renamed.
 #[test]
 fn each_path_in_a_rule_exists() {
-    for path in [ISLANDS, PURE, LOCKING, GRPC_PLACES, UNSAFE_PLACES, &[TOPICS]].concat() {
+    for path in [ISLANDS, PURE, LOCKING, GRPC_PLACES, UNSAFE_PLACES, &[TOPICS, COMMANDS]].concat() {
         assert!(root().join(path).exists(), "{path} is gone; update it in {OWN_PATH}");
     }
 }

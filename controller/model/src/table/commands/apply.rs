@@ -10,6 +10,7 @@ use crate::table::rows::{Session, State};
 use crate::table::stored::fingerprint;
 use crate::table::types::command::{Command, Envelope};
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Outcome, Rejection};
 
 impl State {
@@ -52,8 +53,7 @@ impl State {
         let Envelope { request, actor, address, time_ms, command } = envelope;
         let audit = address.zip(request).map(|(address, request)| self.audit(&command, address, request));
         let request = request.map(|id| (id, fingerprint(&command)));
-        // The previous release computes other fingerprints, and a request can be repeated after an election.
-        let compared = |fingerprint| self.has_newest_format().then_some(fingerprint);
+        let compared = |fingerprint| self.supports(Feature::ComparedRequests).then_some(fingerprint);
         if let Some(result) = request.and_then(|(id, fingerprint)| self.requests.result(id, compared(fingerprint))) {
             return result;
         }
@@ -92,8 +92,7 @@ impl State {
         match command {
             Command::BeginLeadership => {
                 self.controller_epoch = self.controller_epoch.next();
-                // A controller of the previous release would record none.
-                if self.has_newest_format() {
+                if self.supports(Feature::ElectionEvents) {
                     let text = format!("a leader was elected; the controller epoch is {}", self.controller_epoch);
                     self.events.record(stamp, NewEvent::new(EventKind::Session, text));
                 }

@@ -53,7 +53,7 @@ impl State {
             }
             // The first scan reads the settings that the table lacks.
             let settings = self.routes[route].synced.baseline(name).map(ConfigBaseline::at_source).unwrap_or_default();
-            handed.is_compacted = self.has_newest_format()
+            handed.is_compacted = self.supports(Feature::CompactedAccounts)
                 && settings.get("cleanup.policy").is_none_or(|policy| policy.contains("compact"));
             for (id, row) in self.partitions_of(route, name) {
                 let opposite =

@@ -140,7 +140,7 @@ impl State {
                 self.routes.run_again(reverse_route);
             }
         }
-        if self.has_newest_format() {
+        if self.supports(Feature::LastSwitches) {
             self.routes.record_switch(route, stamp.revision);
             self.routes.record_switch(reverse_route, stamp.revision);
         }
@@ -165,7 +165,8 @@ impl State {
     /// What the original route no longer has is removed, because the switch back would add it there again. The others are
     /// paused, and an operator must decide about them.
     fn stop_left_over(&mut self, stamp: &Stamp, (route, reverse_route): (&RouteName, &RouteName)) {
-        let follows_removals = self.has_newest_format() && self.direction(&self.routes[route]) == Direction::Forward;
+        let follows_removals =
+            self.supports(Feature::FollowedRemovals) && self.direction(&self.routes[route]) == Direction::Forward;
         let left = self.topics_of(reverse_route).filter(|(_, topic)| topic.switched).map(|(name, _)| name.clone());
         for name in Vec::from_iter(left) {
             self.topics.set_switched(reverse_route, &name, false);

@@ -131,7 +131,8 @@ impl State {
         self.enabled_format
     }
 
-    /// The one gate of an upgrade. Until it opens, nothing may be stored that the previous release cannot read.
+    /// The one gate of an upgrade. Until it opens, nothing may be stored that the previous release cannot read. Its
+    /// meaning changes with each format, so commands ask for a `Feature` instead.
     pub fn has_newest_format(&self) -> bool {
         self.enabled_format >= NEWEST
     }

@@ -1,8 +1,8 @@
-//! What the data formats up to 16 have added to the rules of commands. The list is closed.
+//! What each data format has added to the rules of commands. A feature is never removed, and keeps its format.
 //!
-//! Each leader first enables format 16, so only commands of old logs are applied without these features. They must
-//! still be applied by the rules of their time: controllers have their snapshots at different log indexes, and other
-//! rules would give them different tables. Nothing outside the table depends on a feature.
+//! Each leader first enables the format of the previous release, so only commands of old logs are applied without its
+//! features. They must still be applied by the rules of their time: controllers have their snapshots at different log
+//! indexes, and other rules would give them different tables. Nothing outside the table depends on a feature.
 
 /// A rule that applies once its data format is enabled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,6 +47,16 @@ pub enum Feature {
     Audits,
     /// The table keeps the ACLs with which the fleet denies writes to a standby.
     Fences,
+    /// A request id is refused for another command than its first. Earlier releases compute other fingerprints.
+    ComparedRequests,
+    /// An election is an event.
+    ElectionEvents,
+    /// An account of stranded records tells whether a topic is compacted.
+    CompactedAccounts,
+    /// A route remembers its last switch.
+    LastSwitches,
+    /// A switch removes those topics from the reverse route that the original route has lost.
+    FollowedRemovals,
 }
 
 impl Feature {
@@ -67,6 +77,11 @@ impl Feature {
             | Self::AmbiguousIds
             | Self::LeftImports => 15,
             Self::RollingBaselines | Self::ImmediateReverseTopics | Self::Audits | Self::Fences => 16,
+            Self::ComparedRequests
+            | Self::ElectionEvents
+            | Self::CompactedAccounts
+            | Self::LastSwitches
+            | Self::FollowedRemovals => 17,
         }
     }
 }
