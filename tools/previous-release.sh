@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Change this after each release.
-commit=c43455d
+commit=7066d6c
 cached=${REPLISOME_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/replisome}/replisome-$commit
 
 if [ ! -x "$cached" ]; then

@@ -10,11 +10,16 @@ descriptors=cli/tests/commands/released/$commit/proto.binpb
 
 # What this release removes on purpose, as whole lines of buf without their place. Empty the list after the release.
 removed=(
-  'Previously present message "SwitchRouteRequest" was deleted from file.'
-  'Previously present RPC "SwitchRoute" on service "Admin" was deleted.'
-  'Field "18" on message "AddRouteRequest" changed name from "way_back_of" to "refused_switch".'
-  'Field "18" with name "refused_switch" on message "AddRouteRequest" changed option "json_name" from "wayBackOf" to "refusedSwitch".'
-  'Previously present field "7" with name "delivery" on message "RouteConfig" was deleted.'
+  'Previously present field "9" with name "copies_batches" on message "Hello" was deleted.'
+  'Previously present field "10" with name "marks_origin" on message "Hello" was deleted.'
+  'Previously present field "11" with name "keeps_offsets" on message "Hello" was deleted.'
+  'Previously present field "12" with name "limits_rates" on message "Hello" was deleted.'
+  'Previously present field "40" with name "filters_batches" on message "Hello" was deleted.'
+  'Previously present field "41" with name "applies_record_rules" on message "Hello" was deleted.'
+  'Previously present field "80" with name "recompresses_batches" on message "Hello" was deleted.'
+  'Previously present field "90" with name "holds_ambiguous_ids" on message "Hello" was deleted.'
+  'Previously present field "91" with name "tags_copies" on message "Hello" was deleted.'
+  'Previously present field "9" with name "exact" on message "MoveGroupsRequest" was deleted.'
 )
 
 case "$*" in

@@ -9,7 +9,7 @@ use crate::config_file::{ControllerFile, WorkerFile};
 
 /// The file with this name that the previous release has left.
 fn released(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released/c43455d").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released/7066d6c").join(name)
 }
 
 fn lines(name: &str) -> Vec<String> {

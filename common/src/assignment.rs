@@ -322,8 +322,8 @@ pub struct Heartbeat {
     pub demands: BTreeMap<RouteName, Demand>,
     /// By route: the target has all records that the source had at this time, by the leader's clock. That holds for
     /// each partition of the last inventory whose last progress has an acked offset and a source that responds. A route
-    /// is missing until each of them has caught up once. `None` from a worker of release 0.5.
-    pub complete_at_ms: Option<BTreeMap<RouteName, i64>>,
+    /// is missing until each of them has caught up once.
+    pub complete_at_ms: BTreeMap<RouteName, i64>,
 }
 
 /// What a worker has copied for a route with a rate limit since its last heartbeat.
@@ -363,8 +363,8 @@ pub struct Renewal {
     pub controllers: Vec<String>,
     /// The worker's share of the rate limit of each route in the heartbeat, in bytes per second.
     pub shares: BTreeMap<RouteName, u64>,
-    /// The leader's clock, in milliseconds since the Unix epoch. `None` from a leader of release 0.5.
-    pub sent_ms: Option<i64>,
+    /// The leader's clock, in milliseconds since the Unix epoch.
+    pub sent_ms: i64,
 }
 
 /// Why the leader does not serve a session.

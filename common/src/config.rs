@@ -98,7 +98,7 @@ pub struct RouteSettings {
     pub had_record_filter: bool,
     /// Whether an update has begun the translation of schema ids. Earlier copies have the ids of the source.
     pub translates_since_update: bool,
-    /// This and the next two fields are marks that a route has today's behaviour. Only the previous release and the
+    /// This and the next two fields are marks that a route has today's behaviour. Only the migration and the
     /// replay of old commands decide by them: see [`Self::marked`].
     pub has_target_defaults: bool,
     pub holds_ambiguous_ids: bool,

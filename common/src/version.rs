@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// The oldest release whose members can run in a fleet with this one.
-pub const PREVIOUS: &str = "0.5.0";
+pub const PREVIOUS: &str = "0.6.0";
 
 /// The remedy for a fleet with members from before [`PREVIOUS`].
 pub const HOW_TO_UPGRADE: &str = "stop all controllers and workers, and then start this release on the same data \

@@ -125,7 +125,7 @@ pub fn trouble(address: &str, status: &Status) -> AttemptError {
         Code::InvalidArgument => judged(Exit::Usage, text.to_owned()),
         Code::NotFound => judged(Exit::NotFound, text.to_owned()),
         Code::FailedPrecondition | Code::AlreadyExists => judged(Exit::Conflict, text.to_owned()),
-        // A controller of the previous release can know the call, and say why it cannot serve it.
+        // A controller of another release can know the call, and say why it cannot serve it.
         Code::Unimplemented if text.is_empty() => judged(
             Exit::Failed,
             format!("{address} does not know this command: it is not a controller, or has another version"),

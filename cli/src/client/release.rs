@@ -5,17 +5,15 @@ use std::error::Error;
 
 use common::states::ControllerRole;
 use common::version::{self, PREVIOUS, RELEASE};
-use proto::v1::{Controller, GetAuditRequest, ListControllersRequest};
+use proto::v1::{Controller, ListControllersRequest, StartSwitchRequest};
 use tonic::{Code, Status};
 
-use super::Fleet;
 use super::attempt::Admin;
-use crate::output::failure::Failure;
 
 /// Only the list of controllers has their versions, and it waits for lost ones, which would delay a failover. So this
 /// first sends a call that came with `PREVIOUS`. A controller that knows it refuses the empty request at once.
 pub async fn check(admin: &mut Admin) -> Result<(), Status> {
-    match admin.get_audit(GetAuditRequest::default()).await {
+    match admin.preview_switch(StartSwitchRequest::default()).await {
         // The connection has failed.
         Err(status) if status.source().is_some() => Err(status),
         // With TLS, a controller denies the calls that it does not know.
@@ -30,25 +28,8 @@ pub async fn check(admin: &mut Admin) -> Result<(), Status> {
     }
 }
 
-/// For the failure of the dry run of a switch. An older leader says only that the call is unknown or forbidden.
-pub async fn explain_dry_run(fleet: &Fleet, failure: Failure) -> Failure {
-    let call = async |mut admin: Admin| admin.list_controllers(ListControllersRequest {}).await;
-    let controllers = fleet.client.read(call).await.map(|reply| reply.controllers).unwrap_or_default();
-    match leader(&controllers).filter(|leader| version::is_older(&leader.version, RELEASE)) {
-        Some(Controller { version, .. }) => Failure::failed(format!(
-            "a dry run needs a leader of release {RELEASE}, and this one runs {version}: upgrade the controllers first, or \
-             use the CLI of their release; the switch or failover itself works with both"
-        )),
-        None => failure,
-    }
-}
-
-fn leader(controllers: &[Controller]) -> Option<&Controller> {
-    controllers.iter().find(|controller| controller.role == ControllerRole::Leader.name())
-}
-
 fn refusal(controllers: &[Controller]) -> Option<String> {
-    let leader = leader(controllers)?;
+    let leader = controllers.iter().find(|controller| controller.role == ControllerRole::Leader.name())?;
     version::is_older(&leader.version, PREVIOUS).then(|| {
         format!(
             "the leader runs release {}, and this CLI of release {RELEASE} changes only fleets of {PREVIOUS} or \
@@ -71,8 +52,8 @@ mod tests {
                 ..Controller::default()
             })
         };
-        let text = refusal(&fleet("0.4.0+1a2b3c4")).unwrap();
-        assert!(text.contains("0.4.0+1a2b3c4") && text.contains(RELEASE), "{text}");
+        let text = refusal(&fleet("0.5.0+1a2b3c4")).unwrap();
+        assert!(text.contains("0.5.0+1a2b3c4") && text.contains(RELEASE), "{text}");
         for version in [PREVIOUS, RELEASE, "99.0.0"] {
             assert_eq!(refusal(&fleet(version)), None, "{version}");
         }

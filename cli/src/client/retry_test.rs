@@ -42,7 +42,7 @@ impl Fake {
         let seen = asked.clone();
         let router = axum::Router::new().fallback(async move |request: Request| {
             // The check of the release, which precedes a change.
-            if request.uri().path().ends_with("/GetAudit") {
+            if request.uri().path().ends_with("/PreviewSwitch") {
                 return Status::invalid_argument("no route").into_http::<Body>();
             }
             let body = to_bytes(request.into_body(), 1 << 20).await.unwrap();
@@ -190,9 +190,9 @@ async fn a_leader_before_the_previous_release_gets_no_change() {
     // With TLS, it denies the calls that it does not know.
     for unknown_call in [Code::Unimplemented, Code::PermissionDenied] {
         let router = axum::Router::new().fallback(async move |request: Request| match request.uri().path() {
-            "/replisome.v1.Admin/GetAudit" => Status::new(unknown_call, "").into_http::<Body>(),
+            "/replisome.v1.Admin/PreviewSwitch" => Status::new(unknown_call, "").into_http::<Body>(),
             "/replisome.v1.Admin/ListControllers" => {
-                let leader = Controller { role: "leader".into(), version: "0.4.0".into(), ..Controller::default() };
+                let leader = Controller { role: "leader".into(), version: "0.5.0".into(), ..Controller::default() };
                 let message = ListControllersReply { controllers: vec![leader] }.encode_to_vec();
                 let frame = [&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), &message].concat();
                 Status::ok("").into_http::<Body>().map(|_| Body::from(frame))
@@ -205,7 +205,7 @@ async fn a_leader_before_the_previous_release_gets_no_change() {
             Server::builder().add_routes(Routes::from(router)).serve_with_incoming(TcpIncoming::from(listener)),
         );
         let failure = change(&client(&[&address])).await;
-        assert!(failure.exit == Exit::Conflict && failure.text.contains("runs release 0.4.0"), "{failure}");
+        assert!(failure.exit == Exit::Conflict && failure.text.contains("runs release 0.5.0"), "{failure}");
     }
 }
 

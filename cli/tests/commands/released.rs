@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use common::version;
+use model::table::stored::{NEWEST, PREVIOUS};
 use serde_json::{Map, Value};
 use tempfile::TempDir;
 
 use crate::{Fleet, Process, configured, free_address, wait_for};
 
-/// The commits of 0.1.0, of both builds of 0.2.0, and of 0.3.0 to 0.5.0. They wrote the data formats 7, 10, 11, 14, 15
-/// and 16.
-const RELEASES: [&str; 6] = ["7017ef2", "8be27c3", "b7aaaaa", "772fe02", "49279e9", "c43455d"];
+/// The commits of 0.1.0, of both builds of 0.2.0, and of 0.3.0 to 0.6.0. They wrote the data formats 7, 10, 11, 14, 15,
+/// 16 and 17.
+const RELEASES: [&str; 7] = ["7017ef2", "8be27c3", "b7aaaaa", "772fe02", "49279e9", "c43455d", "7066d6c"];
 
 /// The fleet of 7017ef2 after c43455d has run it without `controller upgrade-format`. Its snapshot has format 7, and the
 /// log after it adds three routes.
@@ -38,6 +39,7 @@ const OBSERVED_OF_ROUTE: &[&str] = &[
     "lag_seconds",
     "failover_loss",
     "readiness",
+    "consistent_point_ms",
     "source_seen_at",
     "records_per_second",
     "bytes_per_second",
@@ -50,6 +52,9 @@ const OBSERVED_OF_ROUTE: &[&str] = &[
 
 /// The stored results of an audit. Its progress is stored only every few minutes.
 const STORED_OF_AUDIT: &[&str] = &["equal_records", "differing_records", "duplicate_records"];
+
+/// How many events of one kind a table keeps. The data of 0.5.0 and 0.6.0 has that many.
+const EVENTS_PER_KIND_MAX: usize = 2_000;
 
 fn committed_by(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release)
@@ -143,6 +148,23 @@ fn assert_lists_the_same(fleet: &Fleet, listing: &Value) {
     assert_eq!(fleet.json(&["status"])["rebalance"]["state"], "frozen");
 }
 
+/// Only a kind of events that is at its limit loses its oldest one for each new one.
+#[track_caller]
+fn assert_keeps_the_events(fleet: &Fleet, listing: &Value, release: &str) {
+    let events = |value: &Value| value.as_array().expect("rows").clone();
+    let (now, mut expected) = (events(&fleet.json(&["event", "list"])), events(&listing["events"]));
+    let last_revision = expected.last().expect("an event")["revision"].as_u64();
+    for new in now.iter().filter(|event| event["revision"].as_u64() > last_revision) {
+        let of_kind = Vec::from_iter((0..expected.len()).filter(|index| expected[*index]["kind"] == new["kind"]));
+        if of_kind.len() == EVENTS_PER_KIND_MAX {
+            expected.remove(of_kind[0]);
+        }
+        expected.push(new.clone());
+    }
+    assert_eq!(now.iter().zip(&expected).find(|(now, expected)| now != expected), None, "{release}");
+    assert_eq!(now.len(), expected.len(), "{release}");
+}
+
 fn listing(release: &str) -> Value {
     let text = fs::read_to_string(committed_by(release).join("listing.json")).expect("read");
     // Both names mean the same.
@@ -156,9 +178,7 @@ fn a_data_directory_of_an_earlier_release_opens_completely() {
         assert_lists_the_same(&fleet, &listing);
         let has_token = listing["events"].to_string().contains("token ci created");
         assert_eq!(fleet.json(&["token", "list"])[0]["name"] == "ci", has_token);
-        let events = |value: &Value| value.as_array().expect("rows").clone();
-        let (now, before) = (events(&fleet.json(&["event", "list"])), events(&listing["events"]));
-        assert_eq!(now[..before.len()], before[..]);
+        assert_keeps_the_events(&fleet, &listing, release);
     }
 }
 
@@ -180,7 +200,9 @@ fn old_routes_are_migrated_once_with_an_event_each() {
         texts.sort();
         texts
     };
-    assert_eq!(migrations(&started_from("c43455d")), Vec::<String>::new());
+    for release in ["c43455d", "7066d6c"] {
+        assert_eq!(migrations(&started_from(release)), Vec::<String>::new(), "{release}");
+    }
 
     let fleet = started_from(NEVER_UPGRADED);
     let first = migrations(&fleet);
@@ -195,15 +217,31 @@ fn old_routes_are_migrated_once_with_an_event_each() {
 }
 
 #[test]
-fn the_last_step_of_an_upgrade_leaves_a_backup_with_all_routes() {
-    let fleet = restored_from(&committed_by("c43455d").join("fleet.backup"));
-    let asks_for_it = || fleet.json(&["status"])["notes"].to_string().contains("controller upgrade-format");
-    assert!(asks_for_it());
-    fleet.says(&["controller", "upgrade-format"], 0, "upgraded", "format-16.backup");
-    assert!(!asks_for_it());
+fn an_older_fleet_gets_the_format_of_the_previous_release_without_a_command() {
+    let fleet = started_from("c43455d");
+    let events = fleet.json(&["event", "list"]).to_string();
+    assert!(events.contains(&format!("data format {PREVIOUS} enabled")), "{events}");
+    assert!(!fleet.directory.path().join(format!("data/format-{PREVIOUS}.backup")).exists());
+}
 
-    let restored = restored_from(&fleet.directory.path().join("data/format-16.backup"));
-    assert_lists_the_same(&restored, &listing("c43455d"));
+#[test]
+fn the_last_step_of_an_upgrade_keeps_all_routes_and_leaves_a_backup_if_the_format_is_new() {
+    let [.., previous] = RELEASES;
+    let fleet = started_from(previous);
+    let asks_for_it = || fleet.json(&["status"])["notes"].to_string().contains("controller upgrade-format");
+    let has_new_format = NEWEST > PREVIOUS;
+    assert_eq!(asks_for_it(), has_new_format);
+    let output = fleet.run(&["controller", "upgrade-format"]);
+    assert!(output.status.success() && !asks_for_it(), "{output:?}");
+    assert_lists_the_same(&fleet, &listing(previous));
+
+    let name = format!("format-{PREVIOUS}.backup");
+    let backup = fleet.directory.path().join("data").join(&name);
+    assert_eq!(String::from_utf8_lossy(&output.stderr).contains(&name), has_new_format, "{output:?}");
+    assert_eq!(backup.exists(), has_new_format);
+    if has_new_format {
+        assert_lists_the_same(&restored_from(&backup), &listing(previous));
+    }
 }
 
 #[test]

@@ -91,7 +91,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
             number: 4,
             rss_bytes: 5,
             demands: [(partition().route, demand)].into(),
-            complete_at_ms: Some([(partition().route, 6)].into()),
+            complete_at_ms: [(partition().route, 6)].into(),
         }),
         Up::Progress(vec![progress]),
         Up::Draining,
@@ -174,7 +174,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         lease: Duration::from_secs(1),
         controllers,
         shares: [(partition().route, 9)].into(),
-        sent_ms: Some(8),
+        sent_ms: 8,
     };
     let refusal = |kind| Down::Refused(Refusal { kind, lease: Duration::from_secs(5), text: "why".into() });
     for down in [

@@ -34,17 +34,7 @@ impl From<Up> for v1::WorkerMessage {
                 fleet: hello.fleet.map(String::from).unwrap_or_default(),
                 pool: hello.pool.into(),
                 rack: hello.rack.map(|rack| rack.to_string()).unwrap_or_default(),
-                // A leader of the previous release decides by these fields.
                 protocol: 5,
-                copies_batches: true,
-                marks_origin: true,
-                keeps_offsets: true,
-                limits_rates: true,
-                filters_batches: true,
-                recompresses_batches: true,
-                holds_ambiguous_ids: true,
-                tags_copies: true,
-                applies_record_rules: true,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
                 applied: Some(inventory.applied.into()),
@@ -61,8 +51,8 @@ impl From<Up> for v1::WorkerMessage {
                     number,
                     rss_bytes,
                     demands: demands.into_iter().map(demand).collect(),
-                    complete: complete_at_ms.map(|times| v1::CompleteTimes {
-                        at_ms: times.into_iter().map(|(route, at_ms)| (route.into(), at_ms)).collect(),
+                    complete: Some(v1::CompleteTimes {
+                        at_ms: complete_at_ms.into_iter().map(|(route, at_ms)| (route.into(), at_ms)).collect(),
                     }),
                 })
             }
@@ -104,8 +94,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                     has_live_waited,
                 };
                 let demands = by_route("demands", demands, demand)?;
-                let complete_at_ms =
-                    complete.map(|times| by_route("complete", times.at_ms, |at_ms| at_ms)).transpose()?;
+                let complete_at_ms = by_route("complete", complete.unwrap_or_default().at_ms, |at_ms| at_ms)?;
                 Self::Heartbeat(Heartbeat { number, rss_bytes, demands, complete_at_ms })
             }
             FromWorker::Progress(report) => {
@@ -128,7 +117,7 @@ impl From<Down> for v1::LeaderMessage {
                     lease_ms: millis(lease),
                     controllers,
                     shares: shares.into_iter().map(|(route, share)| (route.into(), share)).collect(),
-                    sent_ms,
+                    sent_ms: Some(sent_ms),
                 })
             }
             Down::Refused(Refusal { kind, lease, text }) => {
@@ -153,7 +142,7 @@ impl TryFrom<v1::LeaderMessage> for Down {
                 lease: span("lease_ms", renewed.lease_ms)?,
                 controllers: renewed.controllers,
                 shares: by_route("shares", renewed.shares, |share| share)?,
-                sent_ms: renewed.sent_ms,
+                sent_ms: renewed.sent_ms.unwrap_or_default(),
             }),
             FromLeader::Refused(refused) => Self::Refused(Refusal {
                 kind: refused.kind().into(),

@@ -20,6 +20,8 @@ const TOPICS: [&str; 6] = ["upgrade-0", "upgrade-1", "upgrade-2", "upgrade-3", "
 const CONTROLLERS: [&str; 3] = ["controller-1", "controller-2", "controller-3"];
 const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
 const UPGRADE_FORMAT: [&str; 2] = ["controller", "upgrade-format"];
+/// Whether this release has a data format that the previous one cannot read.
+const HAS_NEW_FORMAT: bool = false;
 
 fn previous() -> PathBuf {
     process::previous_binary().expect("REPLISOME_PREVIOUS names the binary of the previous release")
@@ -40,10 +42,15 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
     rolling.fleet.ok(&["cluster", "update", "west", "--property", "client.id=upgraded"]);
     service.switch(&rolling.fleet, new, &[]);
     restart(&mut rolling, &mut service, &[CONTROLLERS[2], WORKERS[0]], new);
-    rolling.fleet.cli(&UPGRADE_FORMAT).expect(4, &["upgrade these members first", "worker w2", "worker w3"]);
+    if HAS_NEW_FORMAT {
+        rolling.fleet.cli(&UPGRADE_FORMAT).expect(4, &["upgrade these members first", "worker w2", "worker w3"]);
+    } else {
+        // It must not prevent the downgrade below.
+        rolling.fleet.cli(&UPGRADE_FORMAT).expect(0, &["has the newest data format already"]);
+    }
     service.switch(&rolling.fleet, new, &[]);
     restart(&mut rolling, &mut service, &WORKERS[1..], new);
-    assert!(notes_of_healthy(&rolling.fleet).to_string().contains("controller upgrade-format"));
+    assert_eq!(notes_of_healthy(&rolling.fleet).to_string().contains("controller upgrade-format"), HAS_NEW_FORMAT);
     service.switch(&rolling.fleet, old, &[]);
 
     // A downgrade starts with the workers.

@@ -134,7 +134,7 @@ impl Reporter {
             self.unacked_heartbeats.pop_front();
         }
         let demands = rates.take_demands(Instant::now());
-        let complete_at_ms = Some(self.complete_at_ms(&supervisor.caught_up_times()));
+        let complete_at_ms = self.complete_at_ms(&supervisor.caught_up_times());
         send(link, Up::Heartbeat(Heartbeat { number: self.last_heartbeat, rss_bytes, demands, complete_at_ms })).await
     }
 
@@ -163,7 +163,7 @@ impl Reporter {
 
     /// Removes the heartbeats up to the one that a renewal acknowledges, and returns when that one was sent.
     pub(super) fn on_renewal(&mut self, renewal: &Renewal) -> Option<Moment> {
-        self.leader_clock = renewal.sent_ms.map(|sent_ms| LeaderClock { sent_ms, received_at: Instant::now() });
+        self.leader_clock = Some(LeaderClock { sent_ms: renewal.sent_ms, received_at: Instant::now() });
         let mut sent_at = None;
         while let Some(heartbeat) = self.unacked_heartbeats.front().copied()
             && heartbeat.number <= renewal.heartbeat

@@ -219,7 +219,7 @@ fn renewal(heartbeat: u64) -> Renewal {
     let controllers = vec!["added:7401".to_owned()];
     Renewal {
         shares: Default::default(),
-        sent_ms: None,
+        sent_ms: 0,
         heartbeat,
         every: Duration::from_secs(1),
         lease: Duration::from_secs(5),

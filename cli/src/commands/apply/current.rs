@@ -58,13 +58,6 @@ impl Current {
         file
     }
 
-    /// For a fleet that cannot store an explicit off yet. A Helm upgrade applies its file before the format is upgraded.
-    pub fn assume_declined(&mut self, wanted: &FleetFile) {
-        for (name, route) in &mut self.file.routes {
-            route.declined.extend(wanted.routes.get(name).iter().flat_map(|wanted| &wanted.declined));
-        }
-    }
-
     pub fn copies(&self, route: &str, topic: &str, target: &str) -> bool {
         self.routes.get(route).and_then(|route| route.topics.get(topic)).is_some_and(|row| row.target_topic == target)
     }

@@ -111,7 +111,7 @@ fn read(path: &Path) -> Result<String, Failure> {
 }
 
 async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool) -> Result<(), Failure> {
-    let (mut current, stores_choices) = current(&fleet).await?;
+    let current = current(&fleet).await?;
     let clusters: BTreeSet<&str> = current.file.clusters.keys().map(String::as_str).collect();
     let in_file =
         |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{}: {text}", path.display())));
@@ -122,9 +122,6 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
                 "note: cluster {name}: property {key} is not stored, because it may contain a secret"
             ));
         }
-    }
-    if !stores_choices {
-        current.assume_declined(&wanted);
     }
     let conflict = |wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) };
     let steps = Steps::new(&current, &wanted, prune).map_err(conflict)?;
@@ -200,18 +197,17 @@ async fn refused_removals(fleet: &Fleet, changes: &[Change]) -> Result<Vec<Strin
 
 /// Prints the whole fleet as a file for `replisome apply`.
 pub async fn export(fleet: Fleet) -> Result<(), Failure> {
-    output::verbatim(current(&fleet).await?.0.exported().to_text().trim_end())
+    output::verbatim(current(&fleet).await?.exported().to_text().trim_end())
 }
 
-/// Reads the fleet, and whether it stores chosen and declined options.
-async fn current(fleet: &Fleet) -> Result<(Current, bool), Failure> {
+async fn current(fleet: &Fleet) -> Result<Current, Failure> {
     let clusters = ListClustersRequest::default();
     let clusters = fleet.client.read(async |mut admin| admin.list_clusters(clusters.clone()).await).await?.clusters;
     let routes = fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?;
     let topics = ListTopicsRequest::default();
     let topics = fleet.client.read(async |mut admin| admin.list_topics(topics.clone()).await).await?.topics;
     let clusters = clusters.into_iter().filter_map(|status| status.cluster).collect();
-    Ok((Current::new(clusters, routes.routes, topics), routes.stores_choices))
+    Ok(Current::new(clusters, routes.routes, topics))
 }
 
 /// Makes one change.

@@ -203,11 +203,3 @@ fn chosen_values_are_neither_exported_nor_a_difference() {
     assert_eq!(changes(&fleet, &text), [""; 0]);
     assert_eq!(changes(&fleet, &chosen), ["update route r: groups, schemas"]);
 }
-
-#[test]
-fn an_explicit_off_is_no_difference_until_the_fleet_can_store_it() {
-    let mut fleet = fleet(&forward("r", "groups = ['g']"), &[]);
-    let text = forward("r", "groups = []; acls = false");
-    fleet.assume_declined(&file(&text));
-    assert_eq!(changes(&fleet, &text), ["update route r: groups"]);
-}

@@ -40,11 +40,6 @@ impl Plan {
         let request = ListRoutesRequest { name: name.to_string(), ..Default::default() };
         let reply = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?;
         let route = print::only(reply.routes, &format!("route {name}"))?;
-        // A controller of the previous release would let other routes copy the scratch topics.
-        if !reply.stores_choices {
-            let upgrade = command!("replisome controller upgrade-format");
-            return Err(Failure::conflict(format!("a drill needs the new data format; first run {upgrade}")));
-        }
         if route.switched {
             let routes = client::lasting_routes(fleet).await?;
             let reverse =

@@ -131,7 +131,6 @@ impl<'a> Mover<'a> {
             accept: args.accept.clone(),
             dry_run: args.dry_run,
             wait_ms: u64::try_from(self.time_left().as_millis()).unwrap_or(u64::MAX),
-            exact: args.accept.is_empty() && args.offsets_from.as_ref() != Some(&args.to),
             with_topics: args.with_topics,
             assume_stopped: args.assume_stopped,
             remove_members,

@@ -6,7 +6,7 @@ use proto::v1::{AdvanceSwitchReply, CheckSwitchReply, Route, StartSwitchRequest}
 
 use super::report::{Ending, Report};
 use super::select::Selected;
-use crate::client::{Admin, Fleet, release};
+use crate::client::{Admin, Fleet};
 use crate::output::failure::{Exit, Failure};
 
 #[derive(Clone, Copy)]
@@ -72,8 +72,5 @@ async fn send(fleet: &Fleet, request: StartSwitchRequest, depth: Depth) -> Resul
         Depth::WithClusters => admin.check_switch(request.clone()).await,
         Depth::Preview => admin.preview_switch(request.clone()).await,
     };
-    match fleet.client.read(call).await {
-        Err(failure) if failure.exit == Exit::Failed => Err(release::explain_dry_run(fleet, failure).await),
-        result => result,
-    }
+    fleet.client.read(call).await
 }

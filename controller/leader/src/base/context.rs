@@ -68,7 +68,7 @@ impl Context {
             lease,
             controllers: self.log.controllers(),
             shares: BTreeMap::new(),
-            sent_ms: Some(now_ms()),
+            sent_ms: now_ms(),
         }
     }
 

@@ -20,9 +20,7 @@ impl LeaderHandle {
         let is_news = {
             let state = self.state();
             let is_current = state.clusters().get(cluster) == Some(config);
-            is_current
-                && state.has_newest_format()
-                && !state.identities().get(cluster).is_some_and(|known| known.covers(&identity))
+            is_current && !state.identities().get(cluster).is_some_and(|known| known.covers(&identity))
         };
         if is_news
             && let Err(error) =

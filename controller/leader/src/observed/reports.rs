@@ -134,15 +134,12 @@ impl Reports {
         }
     }
 
-    /// Takes in `Heartbeat::complete_at_ms`. For a worker that sends none, its lag in time is the best guess.
-    pub fn record_complete(&mut self, times: Option<&BTreeMap<RouteName, i64>>, now_ms: i64) {
+    /// Takes in `Heartbeat::complete_at_ms`.
+    pub fn record_complete(&mut self, times: &BTreeMap<RouteName, i64>, now_ms: i64) {
         for row in &mut self.rows {
             let (Some((epoch, _)), Some(progress)) = (&row.running, &row.progress) else { continue };
             if progress.epoch == *epoch && progress.next_offset.get().is_some() && !progress.source_silent {
-                let at_ms = match times {
-                    Some(times) => times.get(&row.partition.route).map(|at_ms| now_ms.min(*at_ms)),
-                    None => Some(now_ms.saturating_sub_unsigned(progress.lag_ms)),
-                };
+                let at_ms = times.get(&row.partition.route).map(|at_ms| now_ms.min(*at_ms));
                 row.complete_at_ms = at_ms.or(row.complete_at_ms);
             }
         }
@@ -307,7 +304,7 @@ mod tests {
         let placed =
             |partition| Progress { next_offset: Some(NextOffset(0)), ..Progress::unknown(id(partition), Epoch(1)) };
         let heartbeat = |reports: &mut Reports, at_ms: Option<i64>| {
-            reports.record_complete(Some(&at_ms.map(|at_ms| (id(0).route, at_ms)).into_iter().collect()), 100);
+            reports.record_complete(&at_ms.map(|at_ms| (id(0).route, at_ms)).into_iter().collect(), 100);
             [0, 1, 2].map(|partition| reports.complete_at_ms(&id(partition)))
         };
         reports.add_progress(placed(0));

@@ -158,7 +158,7 @@ impl Sessions {
     pub fn respond(&self, session: SessionId, heartbeat: &Heartbeat, renewal: Renewal) {
         if let Some(live) = self.live().get_mut(&session) {
             live.rss_bytes = heartbeat.rss_bytes;
-            live.reports.record_complete(heartbeat.complete_at_ms.as_ref(), now_ms());
+            live.reports.record_complete(&heartbeat.complete_at_ms, now_ms());
             if let Some(link) = &live.link {
                 link.down.send(Down::Renewed(renewal));
             }

@@ -25,22 +25,6 @@ impl SwitchPlan {
     pub fn accepts_part_of(&self, risk: Risk) -> bool {
         Code::ALL.iter().any(|code| code.rule().risk == Some(risk) && self.accepts(*code))
     }
-
-    /// For a data format without accepted codes.
-    ///
-    /// # Errors
-    /// A code for which no risk stands.
-    pub fn replace_codes_by_risks(&mut self) -> Result<(), String> {
-        for name in std::mem::take(&mut self.accepted_codes) {
-            match Code::parse(&name).and_then(|code| code.rule().risk) {
-                Some(risk) => _ = self.accepted.insert(risk),
-                // A failover accepts it anyway.
-                None if self.is_failover() => {}
-                None => return Err(name),
-            }
-        }
-        Ok(())
-    }
 }
 
 /// # Errors

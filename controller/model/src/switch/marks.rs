@@ -23,8 +23,7 @@ pub struct WantedMarks {
     target: ClusterName,
     incarnation: FleetIncarnation,
     known_until: Revision,
-    /// `None` if the table cannot store it.
-    missed_switch: Option<Revision>,
+    missed_switch: Revision,
     is_paused: bool,
     is_switched: bool,
     /// By target topic.
@@ -59,7 +58,7 @@ impl WantedMarks {
             target: route.settings.target.clone(),
             incarnation: state.incarnation(),
             known_until: route.knows_marks_until(),
-            missed_switch: state.has_newest_format().then_some(route.missed_switch),
+            missed_switch: route.missed_switch,
             is_paused: !route.is_running(),
             is_switched: route.is_switched(),
             marks: Marks::new(),
@@ -138,7 +137,7 @@ impl WantedMarks {
     /// The command that lets all controllers know what was found, unless they do.
     pub fn note(&self, unknown: Option<&UnknownSwitch>) -> Option<Command> {
         let revision = unknown.map_or(Revision(0), |unknown| unknown.mark.revision);
-        (self.missed_switch? != revision).then(|| Command::NoteMissedSwitch { route: self.route.clone(), revision })
+        (self.missed_switch != revision).then(|| Command::NoteMissedSwitch { route: self.route.clone(), revision })
     }
 
     pub fn condition(&self, UnknownSwitch { mark, topics, .. }: &UnknownSwitch) -> Condition {

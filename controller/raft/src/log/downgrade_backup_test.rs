@@ -5,7 +5,7 @@ use std::path::Path;
 
 use model::table::Command;
 use model::table::fixtures::{cluster, envelope};
-use model::table::stored::{NEWEST, PREVIOUS};
+use model::table::stored::PREVIOUS;
 use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 
@@ -14,6 +14,13 @@ use crate::backup::Backup;
 use crate::storage::data_dir::DataDir;
 use crate::storage::store_test::{at, committed, parts};
 use crate::types::{Batch, Entry};
+
+/// Unlike the newest format, it always differs from that of the previous release.
+const NEXT: u8 = PREVIOUS + 1;
+
+fn file_name() -> String {
+    format!("format-{PREVIOUS}.backup")
+}
 
 fn machine(dir: &Path) -> StateMachine {
     parts(DataDir::open(dir, 1).unwrap()).1
@@ -28,9 +35,9 @@ fn log() -> Vec<Entry> {
         entry(1, Command::AddCluster(cluster("a"))),
         entry(2, Command::EnableFormat { format: PREVIOUS }),
         entry(3, Command::AddCluster(cluster("b"))),
-        entry(4, Command::EnableFormat { format: NEWEST }),
+        entry(4, Command::EnableFormat { format: NEXT }),
         entry(5, Command::AddCluster(cluster("c"))),
-        entry(6, Command::EnableFormat { format: NEWEST }),
+        entry(6, Command::EnableFormat { format: NEXT }),
     ]
 }
 
@@ -44,16 +51,23 @@ async fn the_one_backup_has_the_last_table_of_the_previous_format_also_after_a_r
     let dir = tempfile::tempdir().unwrap();
     for _ in 0..2 {
         machine(dir.path()).apply(committed(log())).await.unwrap();
-        assert_eq!(backups(dir.path()), ["format-16.backup"]);
-        let table = Backup::from_bytes(&fs::read(dir.path().join("format-16.backup")).unwrap()).unwrap().table;
+        assert_eq!(backups(dir.path()), [file_name()]);
+        let table = Backup::from_bytes(&fs::read(dir.path().join(file_name())).unwrap()).unwrap().table;
         assert_eq!((table.to_bytes()[0], table.clusters().len()), (PREVIOUS, 2));
     }
 }
 
 #[tokio::test]
+async fn the_format_of_the_previous_release_needs_no_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    machine(dir.path()).apply(committed(log().into_iter().take(3))).await.unwrap();
+    assert!(backups(dir.path()).is_empty());
+}
+
+#[tokio::test]
 async fn a_new_fleet_gets_no_backup() {
     let dir = tempfile::tempdir().unwrap();
-    machine(dir.path()).apply(committed([entry(1, Command::EnableFormat { format: NEWEST })])).await.unwrap();
+    machine(dir.path()).apply(committed([entry(1, Command::EnableFormat { format: NEXT })])).await.unwrap();
     assert!(backups(dir.path()).is_empty());
 }
 
@@ -61,7 +75,7 @@ async fn a_new_fleet_gets_no_backup() {
 async fn the_format_is_not_enabled_without_its_backup() {
     let dir = tempfile::tempdir().unwrap();
     let mut machine = machine(dir.path());
-    fs::create_dir(dir.path().join("format-16.backup")).unwrap();
+    fs::create_dir(dir.path().join(file_name())).unwrap();
     machine.apply(committed(log())).await.unwrap_err();
     assert_eq!(machine.table.read().enabled_format(), PREVIOUS);
 }

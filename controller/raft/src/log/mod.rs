@@ -5,6 +5,8 @@ mod downgrade_backup;
 mod downgrade_backup_test;
 pub mod log_store;
 pub mod proposer;
+#[cfg(test)]
+mod released_test;
 pub mod state_machine;
 pub mod table;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use common::ids::FleetId;
 use futures_util::{Stream, TryStreamExt};
-use model::table::stored::{NEWEST, format_of};
+use model::table::stored::{PREVIOUS, format_of};
 use model::table::{Outcome, Rejection, State};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
@@ -53,15 +53,15 @@ impl StateMachine {
         self.membership = meta.last_membership.clone();
     }
 
-    /// Backs up the table if this entry, which is applied next, enables the newest format.
+    /// Backs up the table if this entry, which is applied next, enables a format that the previous release cannot read.
     async fn back_up_before(&mut self, entry: &Entry) -> io::Result<()> {
-        if !matches!(&entry.payload, EntryPayload::Normal(batch) if format_of(&batch.envelopes) == NEWEST) {
+        if !matches!(&entry.payload, EntryPayload::Normal(batch) if format_of(&batch.envelopes) > PREVIOUS) {
             return Ok(());
         }
         let backup = {
             let table = self.table.read();
             // The backup of a new fleet would only tempt an operator to restore an empty table.
-            if table.has_newest_format() || table.is_new() {
+            if table.enabled_format() > PREVIOUS || table.is_new() {
                 return Ok(());
             }
             Backup::of(table.clone(), self.node, entry.log_id.leader_id.term, self.applied.map_or(0, |last| last.index))

@@ -21,7 +21,7 @@ pub(crate) fn split(vote: Vote, snapshot: &Snapshot) -> impl Iterator<Item = Chu
 /// The part of a snapshot that has arrived.
 #[derive(Default, Debug)]
 pub(crate) struct Incoming {
-    /// Identifies the transfer. Two leaders of the previous release can give different bytes the same id.
+    /// Identifies the transfer. Two leaders of an earlier release can give different bytes the same id.
     transfer: Option<(Vote, String)>,
     table: Vec<u8>,
 }

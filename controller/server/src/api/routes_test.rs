@@ -1,6 +1,7 @@
 //! Routes that are added again, and the reverse route of a switch to a cluster that has changed.
 
 use kafka_core::fake::FakeCluster;
+use model::table::stored::{NEWEST, PREVIOUS};
 use proto::v1::{self, CheckOutcome};
 use tonic::Code;
 
@@ -225,8 +226,9 @@ async fn only_an_upgraded_fleet_needs_a_command_for_the_newest_data_format() {
 
     let served = Served::start_upgraded().await;
     let mut admin = served.admin().await;
-    assert!(notes(&served).await[0].contains("replisome controller upgrade-format"));
-    for existed in [false, true] {
+    let has_new_format = NEWEST > PREVIOUS;
+    assert_eq!(notes(&served).await.concat().contains("replisome controller upgrade-format"), has_new_format);
+    for existed in [!has_new_format, true] {
         let reply = admin.upgrade_format(v1::UpgradeFormatRequest { context: context() }).await.unwrap();
         assert_eq!(reply.into_inner().existed, existed);
     }

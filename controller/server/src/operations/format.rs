@@ -58,7 +58,7 @@ mod tests {
         assert_eq!(check_members(&current, &State::unfounded()), Ok(()));
         for (controllers, state, expected) in [
             (controller(ControllerRole::Unreachable, 0), State::unfounded(), "controller 2 does not respond"),
-            (controller(ControllerRole::Follower, PREVIOUS), State::unfounded(), "first: controller 2"),
+            (controller(ControllerRole::Follower, NEWEST - 1), State::unfounded(), "first: controller 2"),
             (current, fleet(), "first: worker w0 (0)"),
         ] {
             let refusal = check_members(&controllers, &state).unwrap_err();

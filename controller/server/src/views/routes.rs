@@ -50,7 +50,7 @@ pub async fn rows(
         let mut current = current_conditions::all(&leading.handle, &state);
         current.of_targets.extend(offsets.conditions());
         standby::add_to(&mut routes, leading, &state, &current, &failures);
-        Ok(v1::ListRoutesReply { routes, stores_choices: state.has_newest_format() })
+        Ok(v1::ListRoutesReply { routes, stores_choices: true })
     });
     listed.await?
 }

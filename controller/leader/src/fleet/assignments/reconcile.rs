@@ -170,7 +170,7 @@ fn replan(context: &Context, observations: &Observations) -> Planned {
 struct Unsettled {
     with_moves_left: Vec<SessionId>,
     run: Option<Revision>,
-    seen: Option<Revision>,
+    seen: Revision,
 }
 
 impl Unsettled {
@@ -179,8 +179,7 @@ impl Unsettled {
         let is_open = |session: &Session| session.moves_left > 0 && !state.holds().contains_key(&session.pool);
         let with_moves_left =
             state.sessions().iter().filter(|(_, session)| is_open(session)).map(|(id, _)| *id).collect();
-        let seen = state.has_newest_format().then_some(state.revision());
-        Self { with_moves_left, run: state.balance().run().map(|run| run.since), seen }
+        Self { with_moves_left, run: state.balance().run().map(|run| run.since), seen: state.revision() }
     }
 
     /// The command for sessions with their even share, and for a rebalance that has nothing left to move. Moves that
@@ -194,7 +193,7 @@ impl Unsettled {
         let sessions: Vec<SessionId> = self.with_moves_left.into_iter().filter(is_even).collect();
         let can_move = inputs.iter().zip(plans).all(|(input, plan)| input.wave > 0 || !plan.is_uneven);
         let run = self.run.filter(|_| can_move && plans.iter().all(rests));
-        (!sessions.is_empty() || run.is_some()).then_some(Command::Settle { sessions, run, seen: self.seen })
+        (!sessions.is_empty() || run.is_some()).then_some(Command::Settle { sessions, run, seen: Some(self.seen) })
     }
 }
 

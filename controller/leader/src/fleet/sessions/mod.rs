@@ -18,7 +18,6 @@
 //! whether the workers were silent.
 
 mod inherited;
-mod late_rack;
 pub mod leases;
 mod leave;
 mod mass_loss;

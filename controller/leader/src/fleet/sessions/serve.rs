@@ -15,7 +15,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::late_rack;
 use super::leave::{Leaving, drain, leave};
 use super::worker_events::{self, WorkerEvents};
 use crate::base::context::Context;
@@ -60,7 +59,6 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
     };
     let session = hello.session;
     let worker = hello.worker.clone();
-    let rack = hello.rack.clone();
     // The worker is connected, so its session must not expire during the registration.
     context.sessions.hold(session, Instant::now() + context.config.lease);
     match register(&context, &server, hello).await {
@@ -83,11 +81,7 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
     let config = &context.config;
     down.send(Down::Renewed(context.renewal(0)));
     let number = context.sessions.attach(session, down, Instant::now() + config.lease);
-    let (end, leaves) = tokio::select! {
-        biased;
-        ended = listen(&context, &server, session, number, &mut up) => ended,
-        never = late_rack::record(&context, session, rack) => never,
-    };
+    let (end, leaves) = listen(&context, &server, session, number, &mut up).await;
     context.sessions.detach(session, number, Instant::now() + config.reconnect_grace);
     server.observations.shares.forget(session);
     info!(%worker, %session, "a worker disconnected");
@@ -266,7 +260,6 @@ async fn register(context: &Context, server: &Server, hello: Hello) -> Result<()
             return Err(in_use(", and it restarted too often within a minute: other workers get its partitions first"));
         }
     }
-    let rack = if context.log.read().has_newest_format() { rack } else { None };
     let command = Command::RegisterSession { session, worker, address, software, weight, pool, replaces, rack };
     context.propose(command).await?;
     if let Some(replaced) = replaces {

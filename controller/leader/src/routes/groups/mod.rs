@@ -206,8 +206,7 @@ impl GroupsTask {
     /// Adds the translations to the result of a sync. Returns the commands that are due for them.
     fn record_translations(&mut self, sync: &mut SyncResult, before: &SyncResult) -> Vec<Command> {
         let state = self.context.log.read();
-        let route = view::current_route(&state, &self.incarnation).filter(|_| state.has_newest_format());
-        let Some(route) = route else { return Vec::new() };
+        let Some(route) = view::current_route(&state, &self.incarnation) else { return Vec::new() };
         if sync.failure.is_none() {
             sync.translations = Arc::new(translations::after_sync(route, &before.translations, sync));
         }

@@ -213,7 +213,7 @@ impl<'a> TopicScan<'a> {
         let route = &view.config.name;
         let mut topic = self.topic.clone();
         if let Some(cleanup) = scanned.findings.cleanups.get(name) {
-            topic.is_compacted = view.stores_compaction && cleanup.is_compacted;
+            topic.is_compacted = cleanup.is_compacted;
         }
         let mut late_copies = 0;
         let mut has_confirmed = false;

@@ -21,8 +21,6 @@ pub(super) struct StrandedView {
     /// The partitions whose last owner may still write.
     pub unfenced: BTreeSet<TopicPartition>,
     pub recovery: Option<Recovery>,
-    /// Whether the table can store `HandedTopic::is_compacted`.
-    pub stores_compaction: bool,
     topics: BTreeSet<TopicName>,
     origins: Arc<Origins>,
     direction: Direction,
@@ -78,7 +76,6 @@ impl StrandedView {
             reverses: route.handovers.iter().filter_map(reverse).collect(),
             unfenced: unfenced.map(|(id, _)| id.source()).collect(),
             recovery,
-            stores_compaction: state.has_newest_format(),
             topics: state.topics_of(name).map(|(topic, _)| topic.clone()).collect(),
             origins: Origins::of(state),
             direction: state.direction(route),

@@ -101,9 +101,7 @@ impl Route {
     /// A mirror only reports stale keys, because it knows neither the other writers nor who uses its target.
     pub fn may_write(&self, id: &RoutePartition) -> bool {
         let is_leader_of_fleet = !self.context.config.is_mirror && self.context.log.has_lease();
-        let state = self.context.log.read();
-        // A worker of the previous release would take repairs for the records of another producer.
-        is_leader_of_fleet && state.has_newest_format() && is_copying(&state, id)
+        is_leader_of_fleet && is_copying(&self.context.log.read(), id)
     }
 
     /// Those of the partitions that are still in the table.

@@ -142,7 +142,7 @@ pub enum Command {
         replaces: Option<SessionId>,
         rack: Option<Rack>,
     },
-    /// Records the rack of a session that has registered before the table could store it.
+    /// Records the rack of a session that has registered before the table could store it. Only in logs of release 0.6.0.
     NoteRack {
         session: SessionId,
         rack: Rack,

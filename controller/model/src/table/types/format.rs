@@ -5,8 +5,9 @@ use std::io;
 /// The only format that is serialised with postcard. All later ones are protobuf messages.
 pub const OLDEST: u8 = 7;
 /// The newest format of the previous release. Each leader enables it, and nothing is written in an older one.
-pub const PREVIOUS: u8 = 16;
-/// The format that a new fleet has, and that `controller upgrade-format` enables.
+pub const PREVIOUS: u8 = 17;
+/// The format that a new fleet has, and that `controller upgrade-format` enables. It equals `PREVIOUS` while this release
+/// adds nothing to the stored data.
 pub const NEWEST: u8 = 17;
 
 /// Why stored bytes cannot be read.

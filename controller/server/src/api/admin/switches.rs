@@ -13,7 +13,8 @@ use crate::operations::switch::{self, StepRequest};
 use crate::views::routes;
 
 pub async fn start(server: &Server, request: v1::StartSwitchRequest) -> Result<v1::StartSwitchReply, RequestError> {
-    let (route, plan) = parse_plan(server, &request).await?;
+    let route = parse::name(&request.name)?;
+    let plan = parse_plan(server, &route, &request).await?;
     let Report { state, notes, .. } = switch::start(server, parse::context(request.context)?, route, plan).await?;
     Ok(v1::StartSwitchReply { state: state.to_string(), rolling: request.rolling, notes })
 }
@@ -54,8 +55,10 @@ async fn dry_run(
     request: &v1::StartSwitchRequest,
     checks_clusters: bool,
 ) -> Result<v1::CheckSwitchReply, RequestError> {
+    // Before each change, the CLI sends an empty request to learn the release. That must not wait for a quorum.
+    let route = parse::name(&request.name)?;
     let server = &server.confirmed_once().await?;
-    let (route, plan) = parse_plan(server, request).await?;
+    let plan = parse_plan(server, &route, request).await?;
     let report = switch::dry_run(server, &route, &plan, checks_clusters).await?;
     // The checks have renewed the results behind the route's readiness.
     let failures = standby::failures(report.checks.iter().map(|check| &check.condition));
@@ -65,15 +68,15 @@ async fn dry_run(
 
 async fn parse_plan(
     server: &Server,
+    route: &RouteName,
     request: &v1::StartSwitchRequest,
-) -> Result<(RouteName, SwitchPlan), RequestError> {
-    let route: RouteName = parse::name(&request.name)?;
+) -> Result<SwitchPlan, RequestError> {
     if request.rolling && request.now {
         return Err(RequestError::Invalid("rolling: it needs both clusters, so leave out either it or now".to_owned()));
     }
     let handle = server.leading().await?.handle;
     let state = handle.state();
-    let back = match parse::filter(&request.back)?.or_else(|| state.rolling_partner(&route).cloned()) {
+    let back = match parse::filter(&request.back)?.or_else(|| state.rolling_partner(route).cloned()) {
         Some(back) => back,
         None => parse::name(&reverse::default_name(route.as_str()))?,
     };
@@ -86,13 +89,7 @@ async fn parse_plan(
     for name in &request.accept {
         plan.accept(name).map_err(|why| RequestError::Invalid(format!("accept: {why}")))?;
     }
-    if !state.has_newest_format() {
-        plan.replace_codes_by_risks().map_err(|code| {
-            let upgrade = common::command!("replisome controller upgrade-format");
-            RequestError::Conflict(format!("accept: the fleet can store {code} only after {upgrade}"))
-        })?;
-    }
-    Ok((route, plan))
+    Ok(plan)
 }
 
 fn reply(report: Report) -> v1::AdvanceSwitchReply {

@@ -146,10 +146,7 @@ async fn check(
     let (engine, more) = engine?;
     settings.engine = engine;
     notes.extend(more);
-    if settings.options.consistent {
-        super::consistent::check_format(&leading.handle.state())?;
-    }
-    let choices = defaults::choose(&mut settings, &open, &clusters, &leading.handle.state());
+    let choices = defaults::choose(&mut settings, &open, &clusters);
     let settings = settings::checked(settings.marked())?;
     settings::check_engine(route, &settings)?;
     notes.extend(conflicts::check_route(server, route, &settings, topics).await?);

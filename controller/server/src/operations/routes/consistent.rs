@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::command;
 use common::config::RouteSettings;
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::offset_syncs::is_computed;
@@ -16,7 +15,6 @@ use leader::base::lookup;
 use leader::clusters::probes::TIMEOUT;
 use leader::routes::topics::view::RouteView;
 use model::condition::{Code, Condition};
-use model::table::State;
 
 use crate::base::Server;
 use crate::operations::batch_headers;
@@ -43,15 +41,6 @@ fn conflict(options: &RouteOptions) -> Option<&'static str> {
         (options.on_purge == OnPurge::Delete, "--on-purge delete: groups may need the purged records after a failover"),
     ];
     conflicts.into_iter().find_map(|(is_set, text)| is_set.then_some(text))
-}
-
-/// Members of the previous release would ignore the option.
-pub fn check_format(state: &State) -> Result<(), RequestError> {
-    if state.has_newest_format() {
-        return Ok(());
-    }
-    let upgrade = command!("replisome controller upgrade-format");
-    Err(RequestError::Conflict(format!("--consistent on needs the new data format; first run {upgrade}")))
 }
 
 /// Deletes the journal of a route that had these settings. Returns a note, unless there was none.

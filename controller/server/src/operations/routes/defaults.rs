@@ -6,7 +6,6 @@ use common::protection::{ALL_GROUPS, Protection, Protections};
 use common::route_options::{GivenOptions, OnPurge, Schemas};
 use kafka_core::properties::registry;
 use leader::base::errors::RequestError;
-use model::table::State;
 use proto::v1;
 
 use super::record_options;
@@ -66,12 +65,7 @@ pub fn reset(settings: &mut RouteSettings, protections: &Protections) {
 
 /// Sets those of the `open` options that are neither given nor declined, and ends a choice that the other settings now
 /// rule out. The engine must be decided. Returns a line for each choice.
-pub fn choose(
-    settings: &mut RouteSettings,
-    open: &Protections,
-    clusters: &BySide<ClusterConfig>,
-    state: &State,
-) -> Vec<String> {
+pub fn choose(settings: &mut RouteSettings, open: &Protections, clusters: &BySide<ClusterConfig>) -> Vec<String> {
     let is_open = |protection| open.contains(&protection) && !settings.declines(protection);
     let chooses_groups = is_open(Protection::Groups) || settings.has_unnamed_groups();
     let chooses_schemas = is_open(Protection::Schemas) && settings.options.schemas == Schemas::None;
@@ -80,28 +74,16 @@ pub fn choose(
         lines.push("the route delivers each record exactly once".to_owned());
     }
     if chooses_groups {
-        lines.extend(choose_groups(settings, state));
+        lines.extend(choose_groups(settings));
     }
     settings.groups.take_if(|groups| groups.include.is_empty());
     if chooses_schemas && registry::are_different(&clusters.source.properties, &clusters.target.properties) {
         lines.push(choose_schemas(settings));
     }
-    // A controller of the previous release would drop them.
-    if !state.has_newest_format() {
-        if !settings.declined.is_disjoint(open) {
-            lines.push(
-                "the fleet stores an explicit off only after `replisome controller upgrade-format`; until then, a topic \
-                 that waits needs `topic resume --continue`"
-                    .to_owned(),
-            );
-        }
-        settings.chosen.clear();
-        settings.declined.clear();
-    }
     lines
 }
 
-fn choose_groups(settings: &mut RouteSettings, state: &State) -> Option<String> {
+fn choose_groups(settings: &mut RouteSettings) -> Option<String> {
     let was_chosen = settings.chosen.remove(&Protection::Groups);
     let NameFilter { include, exclude } = settings.groups.clone().unwrap_or_default();
     if !include.is_empty() && !was_chosen {
@@ -112,8 +94,6 @@ fn choose_groups(settings: &mut RouteSettings, state: &State) -> Option<String> 
         "--provenance header gives the clusters different orders of the records"
     } else if settings.engine == Engine::Records {
         "that needs whole batches"
-    } else if !state.has_newest_format() {
-        "until `replisome controller upgrade-format`, that needs --groups"
     } else {
         settings.groups = Some(NameFilter { include: vec![ALL_GROUPS.to_owned()], exclude });
         settings.chosen.insert(Protection::Groups);

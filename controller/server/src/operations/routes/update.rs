@@ -92,15 +92,7 @@ pub async fn check_update(server: &Server, request: v1::UpdateRouteRequest) -> R
         to.engine = engine;
         notes.extend(more);
     }
-    let declines_more = !to.declined.is_subset(&from.declined);
-    let leading = server.leading().await?;
-    let choices = defaults::choose(&mut to, &open, &clusters, &leading.handle.state());
-    if declines_more && to == from {
-        return Err(RequestError::Conflict(format!(
-            "route {route}: the fleet can store an explicit off only after {}, which ends the simple downgrade; until then, a switch takes --accept",
-            command!("replisome controller upgrade-format")
-        )));
-    }
+    let choices = defaults::choose(&mut to, &open, &clusters);
     let to = settings::checked(to.marked())?;
     settings::check_engine(&route, &to)?;
     if (&from.filter, &from.rename, from.has_provenance()) != (&to.filter, &to.rename, to.has_provenance()) {
@@ -135,7 +127,6 @@ pub async fn check_update(server: &Server, request: v1::UpdateRouteRequest) -> R
         ));
     }
     if to.options.consistent && !from.options.consistent {
-        consistent::check_format(&leading.handle.state())?;
         conflicts::check_identical(server, &route, &to, &unmatched | &renamed).await?;
     }
     if from.restarts_for(&to) {

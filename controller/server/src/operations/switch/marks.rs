@@ -25,13 +25,10 @@ pub async fn is_adopted(handle: &LeaderHandle, route: &RouteName) -> Result<bool
 /// Refuses a failover whose reverse route would not continue at the offsets of the switch that it adopts.
 pub fn check_adoption(handle: &LeaderHandle, route: &RouteName, plan: &SwitchPlan) -> Result<(), RequestError> {
     let Some(reverse) = handle.marks(route).reverse else { return Ok(()) };
-    let remedy = if !handle.state().has_newest_format() {
-        format!("first run {}", command!("replisome controller upgrade-format"))
-    } else if reverse != plan.reverse_route {
-        command!("replisome route failover {} --back {}", route, reverse).with("--topic", &plan.topics).to_string()
-    } else {
+    if reverse == plan.reverse_route {
         return Ok(());
-    };
+    }
+    let remedy = command!("replisome route failover {} --back {}", route, reverse).with("--topic", &plan.topics);
     Err(RequestError::Conflict(format!(
         "applications already use the target of route {route}, and route {reverse} has copied from there; to adopt that \
          switch without repeating those records: {remedy}"
