@@ -442,6 +442,11 @@ impl Choices {
         self.has_any(&[Transactional, Changelog])
     }
 
+    /// Half of the even seeds, and half of the odd ones, whose routes can be consistent.
+    pub fn has_transactions_version_2(&self) -> bool {
+        self.seed % 4 < 2
+    }
+
     pub fn registers_schemas(&self) -> bool {
         !self.has_any(&[NoSchemas, Schemaless])
     }

@@ -7,6 +7,7 @@ use replisome_tests::contents;
 use replisome_tests::produce::NewRecord;
 use replisome_tests::socket_client::{SocketClient, TransactionalProducer};
 
+use super::choices::Choices;
 use super::filter::{self, REGION_HEADER};
 use super::model::{Record, RecordId};
 
@@ -67,8 +68,18 @@ pub fn begin(client: &SocketClient, topic: &str, records: &[Record]) -> Transact
 }
 
 /// Returns when the markers are written.
-pub fn end(client: &SocketClient, topic: &str, producer: &TransactionalProducer, transaction: Transaction) {
-    client.end_transaction(producer, transaction == Transaction::Commit);
+pub fn end(
+    client: &SocketClient,
+    topic: &str,
+    producer: TransactionalProducer,
+    transaction: Transaction,
+    choices: &Choices,
+) {
+    let commits = transaction == Transaction::Commit;
+    match choices.has_transactions_version_2() {
+        true => client.end_transaction_version_2(producer, commits),
+        false => client.end_transaction(&producer, commits),
+    }
     client.await_markers(topic);
 }
 

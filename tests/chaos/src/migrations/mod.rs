@@ -22,6 +22,7 @@
 //! - A failover meets no second route, resting job, or topic that began at the target. The topics of variations are
 //!   plain and have no schemas.
 //! - No source topic is created again.
+//! - In the first block, only seed 45 has a consistent route with transactions. No transaction commits offsets.
 //! - A route is deployed again only before applications move or somebody deletes records, and without a late `--start`.
 //!   Its source never purges, its target has no `LogAppendTime`, and in an aggregate it has `--no-groups`.
 //!

@@ -78,8 +78,7 @@ const MEANINGS: &[Meaning] = &[
     failed("transactions-torn", is_failover),
     says("not-consistent", "the target refuses the journal", refuses_journal),
     says("not-consistent", "the route has no journal", refuses_journal),
-    // The applications end their transactions with that version.
-    says("not-consistent", "transactions version 1", |choices, _| choices.is_transactional()),
+    failed("not-consistent", has_cause_for_each_flaw),
     failed("repeated-records", |choices, report| choices.has(Failback) && report.route == Route::MAIN.reverse()),
     // Applications that move one by one.
     failed("groups-stayed", |choices, report| {
@@ -284,6 +283,12 @@ const MEANINGS: &[Meaning] = &[
     says(ANY_CODE, "could not be read: the check timed out", always),
 ];
 
+/// One report names all flaws of a cut and their remedies, with semicolons between them. Each such part needs a row.
+const FLAWS: &[(&str, HasCause)] = &[
+    ("producers have used transactions version 1", has_old_transactions),
+    ("they need Java clients 4.0", has_old_transactions),
+];
+
 impl Report {
     pub fn new(route: Route, code: &str, text: impl Into<String>) -> Self {
         Self {
@@ -359,6 +364,15 @@ fn is_failover(_: &Choices, report: &Report) -> bool {
 /// Event Hubs would let the journal expire. Confluent Cloud accepts only three replicas, and its imitation has one broker.
 fn refuses_journal(choices: &Choices, report: &Report) -> bool {
     choices.has_any(&[EventHubs, ConfluentCloud]) && report.route.target == Site::East
+}
+
+fn has_cause_for_each_flaw(choices: &Choices, report: &Report) -> bool {
+    let has_cause = |part: &str| FLAWS.iter().any(|(phrase, cause)| part.contains(phrase) && cause(choices, report));
+    report.text.trim_end_matches("; ").split("; ").all(has_cause)
+}
+
+fn has_old_transactions(choices: &Choices, _: &Report) -> bool {
+    choices.is_transactional() && !choices.has_transactions_version_2()
 }
 
 /// They also take offsets at west.
@@ -504,4 +518,31 @@ fn has_several_schema_writers(choices: &Choices, _: &Report) -> bool {
 /// Other migrations have ids in the same registries.
 fn keeps_schema_ids(choices: &Choices, _: &Report) -> bool {
     choices.has_any(&[CopySchemas, CopyIntoContext])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: &str = "producers have used transactions version 1 in orders within a minute; they need Java clients 4.0 \
+        or later, and brokers with transaction.version 2";
+    const BEHIND: &str = "group shop is too far behind; let it catch up, or exclude it";
+
+    fn has_cause(seed: u64, flaws: &[&str]) -> bool {
+        let text = format!("consistent: there is no consistent point: {} []", flaws.join("; "));
+        let choices = Choices { seed, all: vec![Transactional] };
+        Report::new(Route::MAIN, "not-consistent", text).meaning(&choices).is_some()
+    }
+
+    #[test]
+    fn old_transactions_excuse_no_other_flaw_of_a_cut() {
+        assert!(has_cause(3, &[OLD]));
+        assert!(!has_cause(3, &[OLD, BEHIND]));
+        assert!(!has_cause(3, &[BEHIND, OLD]));
+    }
+
+    #[test]
+    fn applications_with_version_2_are_no_cause_for_old_transactions() {
+        assert!(!has_cause(1, &[OLD]));
+    }
 }

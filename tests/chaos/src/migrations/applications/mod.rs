@@ -421,9 +421,9 @@ impl<'a> Applications<'a> {
         match (producer, transaction) {
             (None, _) => self.on_writes(writes),
             (Some(producer), Transaction::LeaveOpen) => self.open_transaction = Some((producer, writes)),
-            (Some(producer), Transaction::Abort) => client::end(client, &topic, &producer, transaction),
+            (Some(producer), Transaction::Abort) => client::end(client, &topic, producer, transaction, self.choices),
             (Some(producer), _) => {
-                client::end(client, &topic, &producer, transaction);
+                client::end(client, &topic, producer, transaction, self.choices);
                 self.on_writes(writes);
             }
         }
@@ -433,7 +433,7 @@ impl<'a> Applications<'a> {
     fn commit_transaction(&mut self) -> String {
         let (producer, writes) = self.open_transaction.take().expect("an earlier step has begun it");
         let (client, topic) = self.at(Site::West);
-        client::end(client, &topic, &producer, Transaction::Commit);
+        client::end(client, &topic, producer, Transaction::Commit, self.choices);
         self.on_writes(writes);
         "commit the open transaction".to_owned()
     }
