@@ -1,5 +1,17 @@
 //! The memory limit holds for any number of partitions, with a backlog and a slow target.
+//!
+//! The engine `records` leaves its buffers to librdkafka. With one source broker, its settings give these shares of the limit:
+//!
+//! | memory | at most | why |
+//! | --- | --- | --- |
+//! | Fetch responses | 5/12 | One has 1/6, and stays until its last record is polled. The next is requested while less than 1/12 is queued |
+//! | the queue of their records | 1/12 | about 300 bytes for each record of 1,000 bytes |
+//! | records in flight | 1/2 | They have 1/8, or up to 1/4 while partitions are paused. Produce requests hold a second copy |
+//!
+//! The allocator returns freed memory after 100 ms, or later on a busy machine. So for a moment, the process can also have
+//! the response that it has just finished.
 
+use std::fs;
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
@@ -14,8 +26,10 @@ use replisome_tests::{kafka_tools, wait};
 const MIB: u64 = 1 << 20;
 /// The default of `--memory`.
 const LIMIT: u64 = 96 * MIB;
-/// Half of what the manual plans for the process. The other half is for the pages of the program that are in use.
-const PROCESS_BYTES: u64 = 30 * MIB;
+/// The manual plans 60 MiB for the process, of which the pages of the program take about 50.
+const PROCESS_BYTES: u64 = 10 * MIB;
+/// One Fetch response of the engine `records`, with the queue of its records.
+const RESPONSE_BYTES: u64 = LIMIT / 6 + LIMIT / 24;
 const TOPIC_PARTITIONS: i32 = 500;
 /// The backlog of all partitions together, in records of 1,000 bytes.
 const RECORDS: i32 = 1_000_000;
@@ -46,24 +60,35 @@ fn a_backlog_in_many_partitions_stays_within_the_memory_limit() {
         places.map(|(topic, partition)| target.stored_bytes(topic, partition)).sum()
     };
 
-    let peaks = Engine::BOTH.map(|engine| {
+    let allowed = LIMIT + PROCESS_BYTES + u64::from(partitions.unsigned_abs()) * (10 << 10);
+    for engine in Engine::BOTH {
         let before = stored_bytes();
         let mirror = Mirror::new(source.bootstrap(), target.bootstrap(), engine.name(), "backlog-.*");
         let mut running = mirror.producer("client.id", engine.name()).flags(engine.flag()).start();
+        let mut samples = Vec::new();
         wait::until_true("a part of the backlog is copied", DEADLINE, || {
             wait::pass(Duration::from_secs(1));
+            samples.push(anonymous_bytes(running.pid()));
             stored_bytes() > before + COPIED_BYTES
         });
         // The pages of the program depend on its build and on the kernel, which can reclaim them.
         let peak = running.rss_peak_bytes() - running.rss_file_bytes();
         running.kill();
-        println!("{engine}, {partitions} partitions: {} MiB", peak / MIB);
-        peak
-    });
-    let allowed = LIMIT + PROCESS_BYTES + u64::from(partitions.unsigned_abs()) * (10 << 10);
-    assert!(
-        peaks.iter().all(|peak| *peak <= allowed),
-        "{peaks:?} bytes with {:?}, and {allowed} are allowed",
-        Engine::BOTH
-    );
+        let lasting = samples.array_windows().map(|[one, next]| *one.min(next)).max().expect("the quota takes seconds");
+        println!(
+            "{engine}, {partitions} partitions: {} MiB for a second, and a peak of {} MiB",
+            lasting / MIB,
+            peak / MIB
+        );
+        assert!(lasting <= allowed, "{engine} has kept {lasting} bytes, and {allowed} are allowed");
+        let allowed = allowed + if engine == Engine::Records { RESPONSE_BYTES } else { 0 };
+        assert!(peak <= allowed, "{engine} has had {peak} bytes, and {allowed} are allowed");
+    }
+}
+
+/// The resident memory without the pages of the program.
+fn anonymous_bytes(pid: u32) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
+    let text = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("the process runs");
+    text.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") << 10
 }
