@@ -10,6 +10,8 @@ descriptors=cli/tests/commands/released/$commit/proto.binpb
 
 # What this release removes on purpose, as whole lines of buf without their place. Empty the list after the release.
 removed=(
+  'Previously present field "1" with name "protocol" on message "Hello" was deleted.'
+  'Previously present field "20" with name "guards_tables" on message "RouteConfig" was deleted.'
   'Previously present field "9" with name "copies_batches" on message "Hello" was deleted.'
   'Previously present field "10" with name "marks_origin" on message "Hello" was deleted.'
   'Previously present field "11" with name "keeps_offsets" on message "Hello" was deleted.'

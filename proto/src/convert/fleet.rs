@@ -34,7 +34,6 @@ impl From<Up> for v1::WorkerMessage {
                 fleet: hello.fleet.map(String::from).unwrap_or_default(),
                 pool: hello.pool.into(),
                 rack: hello.rack.map(|rack| rack.to_string()).unwrap_or_default(),
-                protocol: 5,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
                 applied: Some(inventory.applied.into()),

@@ -84,7 +84,6 @@ impl TryFrom<v1::Consistency> for Consistency {
 
 impl From<RouteConfig> for v1::RouteConfig {
     fn from(from: RouteConfig) -> Self {
-        let guards_tables = from.guards_tables();
         Self {
             name: from.name.into(),
             fleet: from.fleet.into(),
@@ -97,7 +96,6 @@ impl From<RouteConfig> for v1::RouteConfig {
             accept_foreign_offsets: from.accept_foreign_offsets,
             commit_interval_ms: u64::try_from(from.commit_interval.as_millis()).unwrap_or(u64::MAX),
             options: Some(from.options.into()),
-            guards_tables,
             last_switch: from.last_switch.map(|revision| revision.0),
             consistency: from.consistency.map(Into::into),
             tags_copies: from.tags_copies,

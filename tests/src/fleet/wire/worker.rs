@@ -44,9 +44,7 @@ impl FakeWorker {
     pub fn new(id: &str) -> Self {
         let (session, address, software) =
             (super::ulid(), "127.0.0.1".to_owned(), env!("CARGO_PKG_VERSION").to_owned());
-        let (protocol, worker, fleet) = (super::PROTOCOL, id.to_owned(), String::new());
-        let hello =
-            v1::Hello { protocol, worker, session, address, software, weight: 1, fleet, ..v1::Hello::default() };
+        let hello = v1::Hello { worker: id.to_owned(), session, address, software, weight: 1, ..v1::Hello::default() };
         Self { hello }
     }
 

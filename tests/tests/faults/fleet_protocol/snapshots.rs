@@ -60,7 +60,6 @@ impl Wanted {
             accept_foreign_offsets: false,
             commit_interval_ms: 1_000,
             origins: None,
-            guards_tables: false,
             tags_copies: false,
             recovers: None,
             consistency: None,
@@ -104,7 +103,7 @@ fn a_worker_ignores_snapshots_of_an_older_revision_controller_epoch_incarnation_
     let mut worker = Node::worker("w1", &[leader.address()], "");
     worker.start();
     let hello = leader.wait_for_hello();
-    assert_eq!((hello.worker.as_str(), hello.protocol), ("w1", wire::PROTOCOL));
+    assert_eq!(hello.worker, "w1");
     let wanted = Wanted::new(&hello.session);
 
     let newest = version(2, 5, 10);
