@@ -105,7 +105,7 @@ impl Header {
         })
     }
 
-    pub(super) fn encode(&self) -> [u8; HEADER_BYTES] {
+    pub(crate) fn encode(&self) -> [u8; HEADER_BYTES] {
         let length = i32::try_from(self.size as usize - LOG_OVERHEAD_BYTES).expect("a batch is smaller than 2 GiB");
         let mut header = [0; HEADER_BYTES];
         let mut remaining = &mut header[..];

@@ -8,8 +8,9 @@ use common::offsets::NextOffset;
 
 use crate::client::acl::Acl;
 use crate::client::admin::{
-    AuthorizedOperations, ClusterAdmin, GroupMember, GroupOffsets, GroupType, ListedGroup, NewTopic, OffsetQuery,
-    TopicConfig, TopicConfigs, TopicDescription,
+    AccessWithoutAcls, ActiveProducer, AuthorizedOperations, ClusterAdmin, ConfigChange, GroupMember, GroupOffsets,
+    GroupType, ListedGroup, NewTopic, OffsetQuery, ReplicaCounts, TopicConfig, TopicConfigs, TopicDescription,
+    ValidatedTopic,
 };
 use crate::client::offsets::{GroupOffset, GroupStore, OffsetStore};
 use crate::error::{Error, ErrorKind};
@@ -23,12 +24,18 @@ use crate::fake::state::{State, Topic, error};
 pub struct FakeAdmin(FakeCluster);
 
 impl FakeAdmin {
-    pub(crate) fn new(cluster: FakeCluster) -> Self {
+    pub fn new(cluster: FakeCluster) -> Self {
         Self(cluster)
     }
 
-    fn change_acls(&self, change: impl FnOnce(&mut BTreeSet<Acl>)) -> Result<(), Error> {
-        let mut state = self.0.state();
+    fn broker_config(&self, key: &str) -> Result<Option<String>, Error> {
+        let state = self.0.request("DescribeConfigs");
+        check(&state, "describe brokers")?;
+        Ok(state.broker_configs.get(key).cloned())
+    }
+
+    fn change_acls(&self, api: &'static str, change: impl FnOnce(&mut BTreeSet<Acl>)) -> Result<(), Error> {
+        let mut state = self.0.request(api);
         state.reach()?;
         change(state.acls.as_mut().ok_or_else(|| error(ErrorKind::Unsupported, "change", "ACLs"))?);
         Ok(())
@@ -37,13 +44,13 @@ impl FakeAdmin {
 
 impl ClusterAdmin for FakeAdmin {
     fn cluster_id(&self) -> Result<Option<String>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("Metadata");
         state.reach()?;
         Ok(Some(state.cluster_id.clone()))
     }
 
     fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("Metadata");
         state.reach()?;
         let visible = state.topics.iter().filter(|(name, _)| !is_hidden(&state, name));
         Ok(visible.map(|(name, topic)| (name.clone(), partitions(topic))).collect())
@@ -54,7 +61,7 @@ impl ClusterAdmin for FakeAdmin {
         topics: &[TopicName],
         operations: AuthorizedOperations,
     ) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("Metadata");
         check(&state, "describe topics")?;
         let is_omitted = operations == AuthorizedOperations::Omit;
         let describe = |name: &TopicName| {
@@ -72,37 +79,54 @@ impl ClusterAdmin for FakeAdmin {
         Ok(topics.iter().map(describe).collect())
     }
 
+    fn replicas(&self, topics: &[TopicName]) -> Result<Vec<Result<Vec<ReplicaCounts>, Error>>, Error> {
+        let state = self.0.request("Metadata");
+        state.reach()?;
+        let one = ReplicaCounts { assigned: 1, in_sync: 1 };
+        Ok(topics.iter().map(|name| Ok(vec![one; find(&state, "describe", name)?.logs.len()])).collect())
+    }
+
     fn topic_configs(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("DescribeConfigs");
         check(&state, "describe settings")?;
-        let describe = |name: &TopicName| Ok(configs(&state, find(&state, "describe the settings of", name)?));
+        let describe = |name: &TopicName| Ok(configs(&state, &find(&state, "describe the settings of", name)?.configs));
         Ok(topics.iter().map(describe).collect())
     }
 
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("DescribeConfigs");
         check(&state, "describe brokers")?;
         Ok(state.defaults.clone())
     }
 
     fn producer_expiry(&self) -> Result<Option<Duration>, Error> {
-        let value = self.topic_defaults()?.remove("producer.id.expiration.ms");
+        let value = self.broker_config("producer.id.expiration.ms")?;
         Ok(value.and_then(|value| value.parse().ok()).map(Duration::from_millis))
     }
 
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {
-        let mut state = self.0.state();
+        let mut state = self.0.request("CreateTopics");
         check_new(&state, topic)?;
         state.create(&topic.name, topic.partitions, topic.configs.clone());
         Ok(())
     }
 
     fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error> {
-        check_new(&self.0.state(), topic)
+        check_new(&self.0.request("CreateTopics"), topic)
+    }
+
+    fn validate_topics(&self, topics: &[NewTopic]) -> Result<Vec<Result<ValidatedTopic, Error>>, Error> {
+        let state = self.0.request("CreateTopics");
+        check(&state, "create topics")?;
+        let validate = |topic: &NewTopic| {
+            check_new(&state, topic)?;
+            Ok(ValidatedTopic { replication_factor: Some(1), configs: configs(&state, &topic.configs) })
+        };
+        Ok(topics.iter().map(validate).collect())
     }
 
     fn grow_topic(&self, topic: &TopicName, partitions_in_all: u32) -> Result<(), Error> {
-        let mut state = self.0.state();
+        let mut state = self.0.request("CreatePartitions");
         check_change(&state, "grow", topic)?;
         let grown = find_mut(&mut state, topic)?;
         if partitions_in_all <= partitions(grown) {
@@ -113,7 +137,7 @@ impl ClusterAdmin for FakeAdmin {
     }
 
     fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {
-        let mut state = self.0.state();
+        let mut state = self.0.request("DeleteTopics");
         check_change(&state, "delete", topic)?;
         find_mut(&mut state, topic)?;
         state.delete(topic);
@@ -121,29 +145,48 @@ impl ClusterAdmin for FakeAdmin {
     }
 
     fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("DescribeAcls");
         state.reach()?;
         Ok(state.acls.clone())
     }
 
     fn add_acls(&self, acls: &[Acl]) -> Result<(), Error> {
-        self.change_acls(|all| all.extend(acls.iter().cloned()))
+        self.change_acls("CreateAcls", |all| all.extend(acls.iter().cloned()))
     }
 
     fn remove_acls(&self, acls: &[Acl]) -> Result<(), Error> {
-        self.change_acls(|all| all.retain(|acl| !acls.contains(acl)))
+        self.change_acls("DeleteAcls", |all| all.retain(|acl| !acls.contains(acl)))
+    }
+
+    fn authorizer_class(&self) -> Result<Option<String>, Error> {
+        self.broker_config("authorizer.class.name")
+    }
+
+    fn access_without_acls(&self) -> Result<AccessWithoutAcls, Error> {
+        let is_set = self.broker_config("allow.everyone.if.no.acl.found")?.is_some();
+        Ok(if is_set { AccessWithoutAcls::Open } else { AccessWithoutAcls::Closed })
     }
 
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
-        let mut state = self.0.state();
+        let mut state = self.0.request("IncrementalAlterConfigs");
         check_change(&state, "set up", topic)?;
         check_configs(&state, topic, configs)?;
         find_mut(&mut state, topic)?.configs.extend(configs.clone());
         Ok(())
     }
 
+    fn check_configs_of_topics(&self, changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
+        let state = self.0.request("IncrementalAlterConfigs");
+        check(&state, "set up topics")?;
+        let check = |(topic, configs): &ConfigChange| {
+            check_change(&state, "set up", topic)?;
+            check_configs(&state, topic, configs)
+        };
+        Ok(changes.iter().map(check).collect())
+    }
+
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("ListOffsets");
         state.reach()?;
         let look_up = |(partition, query): &(TopicPartition, OffsetQuery)| {
             let doing = "look up an offset of";
@@ -159,28 +202,52 @@ impl ClusterAdmin for FakeAdmin {
         Ok(queries.iter().map(look_up).collect())
     }
 
+    fn oldest_transactions(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Result<Option<ActiveProducer>, Error>>, Error> {
+        let state = self.0.request("DescribeProducers");
+        check(&state, "describe producers")?;
+        let missing = |partition| error(ErrorKind::UnknownTopic, "describe the producers of", partition);
+        let oldest = |partition| state.log(partition).map(Log::oldest_transaction).ok_or_else(|| missing(partition));
+        Ok(partitions.iter().map(oldest).collect())
+    }
+
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("DescribeGroups");
         check(&state, "describe groups")?;
         match state.groups.get(group) {
             Some(found) if found.is_denied => Err(error(ErrorKind::GroupDenied, "describe group", group)),
-            found => Ok(found.map(|group| group.members.clone()).unwrap_or_default()),
+            found => Ok(found
+                .map(|group| group.members.iter().map(|(member, _)| member.clone()).collect())
+                .unwrap_or_default()),
         }
     }
 
     fn members_of_groups(&self, groups: &[String]) -> Result<Vec<Result<Vec<GroupMember>, Error>>, Error> {
-        check(&self.0.state(), "describe groups")?;
+        check(&self.0.request("DescribeGroups"), "describe groups")?;
         Ok(groups.iter().map(|group| self.group_members(group)).collect())
     }
 
+    fn has_pending_offsets(&self, groups: &[(String, Vec<TopicPartition>)]) -> Result<Vec<Result<bool, Error>>, Error> {
+        let state = self.0.request("OffsetFetch");
+        state.reach()?;
+        let has_pending = |(group, partitions): &(String, Vec<TopicPartition>)| {
+            let mut pending =
+                state.groups.get(group).into_iter().flat_map(|group| group.pending_offsets.values()).flatten();
+            Ok(pending.any(|(partition, _)| partitions.contains(partition)))
+        };
+        Ok(groups.iter().map(has_pending).collect())
+    }
+
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("ListGroups");
         check(&state, "list groups")?;
         let groups = state.groups.iter().filter(|(_, group)| !group.is_denied).map(|(name, group)| ListedGroup {
             name: name.clone(),
             group_type: GroupType::Consumer,
             has_members: !group.members.is_empty(),
-            is_simple: group.members.is_empty(),
+            is_simple: group.members.is_empty() && !group.has_had_members,
         });
         Ok(groups.collect())
     }
@@ -200,11 +267,11 @@ impl ClusterAdmin for FakeAdmin {
         &self,
         deletions: &[(String, Vec<TopicPartition>)],
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        let mut state = self.0.state();
+        let mut state = self.0.request("OffsetDelete");
         check(&state, "delete offsets")?;
         let delete = |(group, partitions): &(String, Vec<TopicPartition>)| match state.groups.get_mut(group) {
             Some(found) if found.is_denied => Err(error(ErrorKind::GroupDenied, "delete offsets of", group)),
-            Some(found) if !found.members.is_empty() => {
+            Some(found) if partitions.iter().any(|partition| found.subscribes_to(&partition.topic)) => {
                 Err(error(ErrorKind::GroupHasMembers, "delete offsets of", group))
             }
             Some(found) => {
@@ -217,7 +284,7 @@ impl ClusterAdmin for FakeAdmin {
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {
-        let mut state = self.0.state();
+        let mut state = self.0.request("DeleteGroups");
         check(&state, "delete groups")?;
         let refusal = state.groups.get(group).and_then(|found| match found {
             found if found.is_denied => Some(ErrorKind::GroupDenied),
@@ -286,9 +353,9 @@ fn partitions(topic: &Topic) -> u32 {
     u32::try_from(topic.logs.len()).expect("grown from a u32")
 }
 
-fn configs(state: &State, topic: &Topic) -> TopicConfigs {
+pub(super) fn configs(state: &State, own: &BTreeMap<String, String>) -> TopicConfigs {
     let defaults = state.defaults.iter().map(|(key, value)| (key.clone(), Some(value.clone()), false));
-    let overrides = topic.configs.iter().map(|(key, value)| (key.clone(), Some(value.clone()), true));
+    let overrides = own.iter().map(|(key, value)| (key.clone(), Some(value.clone()), true));
     let all = defaults.chain(overrides);
     TopicConfigs(all.map(|(key, value, is_override)| (key, TopicConfig { value, is_override })).collect())
 }

@@ -59,6 +59,12 @@ impl FakeBatchClient {
 
     /// Ends the connections. Batches on their way may still arrive.
     pub fn disconnect(&mut self) {
+        if self.target.holds_writes() {
+            let held = std::mem::take(&mut self.writes).into_iter();
+            let held =
+                held.flat_map(|(partition, queue)| queue.into_iter().map(move |(_, write)| (partition.clone(), write)));
+            return self.target.state().late_batches.extend(held);
+        }
         lose(&mut self.target.state(), &mut self.writes, &mut self.events);
     }
 
@@ -95,9 +101,11 @@ impl FakeBatchClient {
     }
 
     fn serve_writes(&mut self) {
-        let is_cut = self.cut.contains(&Side::Target);
-        let state = &mut *self.target.state();
-        let mut is_lost = state.is_unreachable || is_cut;
+        if !self.has_writes() || self.target.holds_writes() {
+            return;
+        }
+        let state = &mut *self.target.request("Produce");
+        let mut is_lost = !state.is_reached() || self.cut.contains(&Side::Target);
         for (topic_partition, queue) in &mut self.writes {
             while !is_lost
                 && !state.is_stalled(topic_partition)
@@ -227,7 +235,7 @@ impl BatchClient for FakeBatchClient {
 
     fn last_error(&self, side: Side) -> Option<&str> {
         let cluster = if side == Side::Source { &self.source } else { &self.target };
-        cluster.state().is_unreachable.then_some("no broker can be reached (cluster in memory)")
+        (!cluster.state().is_reached()).then_some("no broker can be reached (cluster in memory)")
     }
 }
 

@@ -54,11 +54,14 @@ impl Producers {
         if let Some((.., offset)) = batches.iter().find(|batch| (batch.0, batch.1) == (first, last)) {
             return Ok(Some(*offset));
         }
-        let expected = batches.back().map_or(0, |newest| newest.1.wrapping_add(1) & i32::MAX);
-        if first == expected { Ok(None) } else { Err(ErrorKind::ProducerFatal) }
+        if first == self.next_sequence(producer) { Ok(None) } else { Err(ErrorKind::ProducerFatal) }
     }
 
-    fn remember(&mut self, producer: i64, batch: (i32, i32, i64)) {
+    pub(super) fn next_sequence(&self, producer: i64) -> i32 {
+        self.0.get(&producer).and_then(VecDeque::back).map_or(0, |newest| newest.1.wrapping_add(1) & i32::MAX)
+    }
+
+    pub(super) fn remember(&mut self, producer: i64, batch: (i32, i32, i64)) {
         let batches = self.0.entry(producer).or_default();
         batches.push_back(batch);
         if batches.len() > REMEMBERED_MAX {
@@ -166,6 +169,7 @@ impl State {
         {
             return Err(kind);
         }
+        let keeps_batches = self.keeps_batches;
         let log = self.log_mut(target).ok_or(ErrorKind::UnknownTopic)?;
         if std::mem::take(&mut log.fails_next) {
             return Err(ErrorKind::Unreachable);
@@ -190,12 +194,25 @@ impl State {
             record.read(append).ok_or(ErrorKind::Corrupt)?;
         }
         log.producers.remember(producer, (first, last, offset));
+        if keeps_batches {
+            log.keep_batch(offset, &batch);
+        }
         // A Produce response has a log append time for a duplicate batch, and for a topic with `LogAppendTime`.
         Ok(Written { offset, is_repeated: has_append_time })
     }
 }
 
 impl Log {
+    /// From now on, Fetch responses have this batch for the offsets from `base_offset` to the end.
+    pub(super) fn keep_batch(&mut self, base_offset: i64, batch: &Batch) {
+        // The checksum covers neither of the two fields.
+        let header = Header { base_offset, leader_epoch: self.epoch_at(base_offset).0, ..batch.header };
+        let header = header.encode();
+        let mut bytes = [&header[..], &batch.bytes()[header.len()..]].concat().into();
+        let batch = Batch::take(&mut bytes).and_then(Result::ok).expect("it was a whole batch before");
+        self.whole_batches.insert(batch.header.next_offset(), batch);
+    }
+
     /// Batches from an offset on, as a Fetch response contains them. `until` is the last offset that can be read.
     pub(super) fn fetch(&self, from: i64, until: i64) -> Fetched {
         let mut bytes = BytesMut::new();

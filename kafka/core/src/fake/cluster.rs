@@ -15,6 +15,7 @@ use crate::client::record::Record;
 use crate::error::ErrorKind;
 use crate::fake::batches::Numbered;
 use crate::fake::faults::{CommitFault, Dice, Faults};
+use crate::fake::link::Link;
 use crate::fake::log::{Log, StoredRecord};
 use crate::fake::offsets::store;
 use crate::fake::state::{Group, State, Topic};
@@ -24,17 +25,47 @@ const SOME_PRODUCER: i64 = 900;
 
 /// A cluster in memory. Cloning it makes another handle to the same cluster.
 #[derive(Clone, Debug)]
-pub struct FakeCluster(Arc<Mutex<State>>);
+pub struct FakeCluster {
+    state: Arc<Mutex<State>>,
+    link: Option<Arc<dyn Link>>,
+}
 
 impl FakeCluster {
     /// A cluster without topics, with this id.
     pub fn new(cluster_id: &str) -> Self {
-        Self(Arc::new(Mutex::new(State::new(cluster_id.to_owned()))))
+        Self { state: Arc::new(Mutex::new(State::new(cluster_id.to_owned()))), link: None }
+    }
+
+    /// Like `new`, but it returns batches as they were written, as Kafka does. Other clusters cut them anew, so that tests
+    /// can change single records.
+    pub fn keeping_batches(cluster_id: &str) -> Self {
+        let cluster = Self::new(cluster_id);
+        cluster.state().keeps_batches = true;
+        cluster
+    }
+
+    /// A handle whose clients reach the cluster over this link.
+    #[must_use]
+    pub fn through(&self, link: Arc<dyn Link>) -> Self {
+        Self { state: self.state.clone(), link: Some(link) }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        // a failed assertion of one test thread shall not hide behind a second panic
-        self.0.lock()
+        let mut state = self.state.lock();
+        state.is_link_down = self.link.as_ref().is_some_and(|link| link.is_down());
+        state
+    }
+
+    /// The state as one request finds it: a request that the link loses finds the cluster unreachable.
+    pub(super) fn request(&self, api: &'static str) -> MutexGuard<'_, State> {
+        let is_lost = self.link.as_ref().is_some_and(|link| link.loses(api));
+        let mut state = self.state();
+        state.is_link_down |= is_lost;
+        state
+    }
+
+    pub(super) fn holds_writes(&self) -> bool {
+        self.link.as_ref().is_some_and(|link| link.holds_writes())
     }
 
     /// Creates a topic, with a new id even if the name was used before.
@@ -61,9 +92,19 @@ impl FakeCluster {
         self.topic(topic, |topic| topic.configs.insert(key.to_owned(), value.to_owned()));
     }
 
+    /// Replaces all settings that a topic has of its own.
+    pub fn replace_configs(&self, topic: &str, configs: BTreeMap<String, String>) {
+        self.topic(topic, |topic| topic.configs = configs);
+    }
+
     /// Sets what topics have that do not set it themselves, as a broker's settings do.
     pub fn set_default_config(&self, key: &str, value: &str) {
         self.state().defaults.insert(key.to_owned(), value.to_owned());
+    }
+
+    /// Sets a server property that is no default for topics.
+    pub fn set_broker_config(&self, key: &str, value: &str) {
+        self.state().broker_configs.insert(key.to_owned(), value.to_owned());
     }
 
     /// The settings that a topic has of its own.
@@ -342,9 +383,18 @@ impl FakeCluster {
         late.len()
     }
 
+    /// Lets the batches arrive that closed connections have left on their way.
+    pub fn store_late_batches(&self) {
+        let mut state = self.state();
+        for (partition, write) in std::mem::take(&mut state.late_batches) {
+            // No client receives the result.
+            let _ = state.serve_write(&partition, &write);
+        }
+    }
+
     /// Sets the live members of a group.
     pub fn set_members(&self, group: &str, members: Vec<GroupMember>) {
-        self.group(group, |group| group.members = members);
+        self.group(group, |group| group.members = members.into_iter().map(|member| (member, None)).collect());
     }
 
     /// Whether the group is denied to us.
@@ -367,7 +417,7 @@ impl FakeCluster {
         self.group(group, |group| group.offsets.insert(topic_partition(topic, partition), offset));
     }
 
-    fn topic<T>(&self, topic: &str, change: impl FnOnce(&mut Topic) -> T) -> T {
+    pub(super) fn topic<T>(&self, topic: &str, change: impl FnOnce(&mut Topic) -> T) -> T {
         change(self.state().topics.get_mut(&name(topic)).expect("the topic is there"))
     }
 
@@ -375,7 +425,7 @@ impl FakeCluster {
         change(self.state().log_mut(&topic_partition(topic, partition)).expect("the partition is there"))
     }
 
-    fn group<T>(&self, group: &str, change: impl FnOnce(&mut Group) -> T) -> T {
+    pub(super) fn group<T>(&self, group: &str, change: impl FnOnce(&mut Group) -> T) -> T {
         change(self.state().groups.entry(group.to_owned()).or_default())
     }
 }
@@ -384,6 +434,6 @@ fn name(topic: &str) -> TopicName {
     TopicName::new(topic).expect("a legal topic name")
 }
 
-fn topic_partition(topic: &str, partition: u32) -> TopicPartition {
+pub(super) fn topic_partition(topic: &str, partition: u32) -> TopicPartition {
     TopicPartition::new(name(topic), Partition(partition))
 }

@@ -176,6 +176,11 @@ impl Log {
         self.records.retain(|offset, _| !offsets.contains(offset));
     }
 
+    /// Removes the records of a producer from an offset on. Their offsets stay used.
+    pub(super) fn hide_records_of(&mut self, producer: i64, first: i64) {
+        self.records.retain(|offset, record| *offset < first || record.number.is_none_or(|it| it.producer != producer));
+    }
+
     /// Deletes all records before this offset.
     pub(super) fn delete_before(&mut self, before: i64) {
         assert!(before <= self.end, "a log of {} cannot begin at {before}", self.end);
@@ -187,6 +192,7 @@ impl Log {
     pub(super) fn truncate_to(&mut self, end: i64) {
         assert!(self.start <= end && end <= self.end, "a log of {}..{} cannot end at {end}", self.start, self.end);
         self.records.split_off(&end);
+        self.whole_batches.split_off(&(end + 1));
         self.controls.split_off(&end);
         self.markers.split_off(&end);
         self.aborted.retain(|(range, _)| range.end < end);

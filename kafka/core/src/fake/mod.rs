@@ -15,18 +15,20 @@
 //! same order always have the same results.
 
 mod admin;
+mod applications;
 mod batch_client;
 mod batches;
 mod clients;
 mod cluster;
 mod faults;
 mod headers;
+mod link;
 mod log;
 mod offsets;
+mod retention;
 mod sink;
 mod source;
 mod state;
-mod transactions;
 
 #[cfg(test)]
 mod admin_test;
@@ -36,11 +38,13 @@ mod sink_test;
 mod source_test;
 
 pub use admin::FakeAdmin;
+pub use applications::Producer;
 pub use batch_client::FakeBatchClient;
 pub use batches::Numbered;
 pub use clients::FakeClients;
 pub use cluster::FakeCluster;
 pub use faults::{CommitFault, Faults};
+pub use link::Link;
 pub use log::StoredRecord;
 pub use offsets::FakeOffsets;
 pub use sink::FakeSink;

@@ -22,7 +22,7 @@ impl FakeOffsets {
 
 impl OffsetStore for FakeOffsets {
     fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
-        let state = self.0.state();
+        let state = self.0.request("OffsetFetch");
         let read = |&(group, partition): &(&str, &TopicPartition)| {
             check_access(&state, group)?;
             Ok(state.groups.get(group).and_then(|group| group.offsets.get(partition).cloned()))
@@ -32,7 +32,7 @@ impl OffsetStore for FakeOffsets {
 
     /// A fault concerns the whole call.
     fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>> {
-        let mut state = self.0.state();
+        let mut state = self.0.request("OffsetCommit");
         let is_sent = offsets.iter().any(|(group, ..)| check_access(&state, group).is_ok());
         let fault = if is_sent { draw_fault(&mut state) } else { None };
         let commit = |&(group, partition, ref offset): &(&str, &TopicPartition, GroupOffset)| {
@@ -55,7 +55,7 @@ impl OffsetStore for FakeOffsets {
     }
 
     fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
-        let state = self.0.state();
+        let state = self.0.request("OffsetFetch");
         check_access(&state, group)?;
         let offsets = state.groups.get(group).into_iter().flat_map(|group| &group.offsets);
         Ok(offsets.map(|(partition, offset)| (partition.clone(), offset.clone())).collect())

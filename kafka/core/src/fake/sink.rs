@@ -238,7 +238,7 @@ impl Sink for FakeSink {
 
     fn is_cut_off(&self) -> bool {
         let state = self.cluster.state();
-        state.is_unreachable || state.is_stalled
+        !state.is_reached() || state.is_stalled
     }
 
     fn purge(&mut self) {

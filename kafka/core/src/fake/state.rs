@@ -24,8 +24,18 @@ pub(super) struct Topic {
 #[derive(Debug, Default)]
 pub(super) struct Group {
     pub(super) offsets: BTreeMap<TopicPartition, GroupOffset>,
-    pub(super) members: Vec<GroupMember>,
+    /// Each with the topic that it subscribes to; `None` stands for all.
+    pub(super) members: Vec<(GroupMember, Option<TopicName>)>,
+    pub(super) has_had_members: bool,
+    /// The offsets of open transactions, by producer id.
+    pub(super) pending_offsets: BTreeMap<i64, Vec<(TopicPartition, GroupOffset)>>,
     pub(super) is_denied: bool,
+}
+
+impl Group {
+    pub(super) fn subscribes_to(&self, topic: &TopicName) -> bool {
+        self.members.iter().any(|(_, subscribed)| subscribed.as_ref().is_none_or(|subscribed| subscribed == topic))
+    }
 }
 
 #[derive(Debug)]
@@ -36,13 +46,17 @@ pub(super) struct State {
     pub(super) groups: BTreeMap<String, Group>,
     /// `None` without an authorizer. They are not enforced.
     pub(super) acls: Option<BTreeSet<Acl>>,
+    pub(super) broker_configs: BTreeMap<String, String>,
     pub(super) read_denied: BTreeSet<TopicName>,
     pub(super) write_denied: BTreeSet<TopicName>,
     pub(super) create_denied: bool,
     pub(super) refused_configs: BTreeSet<String>,
     /// The settings of topics that have none of their own.
     pub(super) defaults: BTreeMap<String, String>,
+    pub(super) keeps_batches: bool,
     pub(super) is_unreachable: bool,
+    /// Whether the holder of the lock is cut off.
+    pub(super) is_link_down: bool,
     pub(super) waiting_polls: u64,
     pub(super) fetched_bytes: usize,
     pub(super) secrets: Option<u64>,
@@ -82,12 +96,15 @@ impl State {
             topics_created: 0,
             groups: BTreeMap::new(),
             acls: None,
+            broker_configs: BTreeMap::new(),
             read_denied: BTreeSet::new(),
             write_denied: BTreeSet::new(),
             create_denied: false,
             refused_configs: BTreeSet::new(),
             defaults: DEFAULT_CONFIGS.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+            keeps_batches: false,
             is_unreachable: false,
+            is_link_down: false,
             waiting_polls: 0,
             fetched_bytes: 0,
             secrets: None,
@@ -106,7 +123,11 @@ impl State {
 
     /// Fails as every request does while no broker can be reached.
     pub(super) fn reach(&self) -> Result<(), Error> {
-        if self.is_unreachable { Err(error(ErrorKind::Unreachable, "reach", "the cluster")) } else { Ok(()) }
+        if self.is_reached() { Ok(()) } else { Err(error(ErrorKind::Unreachable, "reach", "the cluster")) }
+    }
+
+    pub(super) fn is_reached(&self) -> bool {
+        !self.is_unreachable && !self.is_link_down
     }
 
     /// Creates a topic with a new id.
@@ -145,7 +166,7 @@ impl State {
 
     /// Whether nothing of the partition is served or written for now.
     pub(super) fn is_stalled(&self, partition: &TopicPartition) -> bool {
-        self.is_unreachable || self.is_stalled || self.stalled.contains(partition)
+        !self.is_reached() || self.is_stalled || self.stalled.contains(partition)
     }
 
     /// Writes a record that was produced under the source offset `record.offset`. Returns its offset, or why it is
