@@ -13,12 +13,12 @@
 //! heartbeats.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::Down;
 use common::net::{Closed, LeaderLink, ToWorker, in_process};
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 use proto::parts::Parts;
 use proto::v1::fleet_client::FleetClient;
@@ -34,9 +34,12 @@ use tonic::{Status, Streaming};
 /// The timeout for the response of one controller. A running one needs four round trips with TLS.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// An attempt to connect to the leader.
+pub type Dialing<'a> = BoxFuture<'a, Result<LeaderLink, Closed>>;
+
 pub trait Dial: Send {
     /// Makes one attempt to connect to the leader.
-    fn dial(&mut self) -> impl Future<Output = Result<LeaderLink, Closed>> + Send;
+    fn dial(&mut self) -> Dialing<'_>;
 
     /// Receives the current addresses of the fleet's controllers.
     fn update_addresses(&mut self, _controllers: &[String]) {}
@@ -109,10 +112,12 @@ impl Controllers {
 }
 
 impl Dial for Controllers {
-    async fn dial(&mut self) -> Result<LeaderLink, Closed> {
-        let Connection { link, address } = self.find_leader().await.ok_or(Closed)?;
-        tracing::debug!(controller = %address, "connected");
-        Ok(link)
+    fn dial(&mut self) -> Dialing<'_> {
+        Box::pin(async move {
+            let Connection { link, address } = self.find_leader().await.ok_or(Closed)?;
+            tracing::debug!(controller = %address, "connected");
+            Ok(link)
+        })
     }
 
     fn update_addresses(&mut self, controllers: &[String]) {

@@ -68,7 +68,7 @@ use crate::rates::Rates;
 use crate::session::{Session, SessionEnd};
 use crate::supervisor::Supervisor;
 
-pub use crate::dial::Dial;
+pub use crate::dial::{Dial, Dialing};
 pub use crate::engine::Bounds;
 pub use crate::session::RunError;
 
@@ -97,7 +97,7 @@ pub async fn run<C: Clients>(
     config: WorkerConfig,
     clients: Arc<C>,
     host: Arc<dyn Host>,
-    mut dial: impl Dial,
+    mut dial: Box<dyn Dial>,
     unready_reason: &watch::Sender<Option<String>>,
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
@@ -138,7 +138,7 @@ pub async fn run<C: Clients>(
             shutdown: shutdown.clone(),
         };
         let end = tokio::select! {
-            end = session.run(&mut dial) => end?,
+            end = session.run(&mut *dial) => end?,
             never = metrics::publish(&config.id, &config.pool, engine.as_ref()) => never,
         };
         match end {

@@ -5,6 +5,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use proto::v1::{ChangeReply, Controller, ControllerChangeReply, RequestContext};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
@@ -207,6 +208,17 @@ impl Client {
     }
 
     async fn ask<R>(&self, call: impl AsyncFn(Admin) -> Result<Response<R>, Status>) -> Result<R, NoAnswer> {
+        let reply = Cell::new(None);
+        let keep_reply = async |admin| Ok(call(admin).await?.map(|message| reply.set(Some(message))));
+        self.ask_leader(&|admin| Box::pin(keep_reply(admin))).await?;
+        Ok(reply.take().expect("the last call has succeeded"))
+    }
+
+    /// It is not generic, because it would be compiled anew for each of a hundred callers.
+    async fn ask_leader<'a>(
+        &self,
+        call: &dyn Fn(Admin) -> LocalBoxFuture<'a, Result<Response<()>, Status>>,
+    ) -> Result<(), NoAnswer> {
         let _permit = self.in_flight.acquire().await.expect("it is never closed");
         let started = Instant::now();
         let deadline = started + self.timeout;
@@ -217,10 +229,10 @@ impl Client {
                 let limit = deadline.max(Instant::now() + ATTEMPT_MIN.min(self.timeout));
                 // A leader without a quorum needs seconds for each attempt, and more time does not help it.
                 let response_timeout = if search.unanswered.is_none() { self.response_timeout } else { Duration::ZERO };
-                match self.once(&address, limit, response_timeout, &call).await {
-                    Ok(reply) => {
+                match self.once(&address, limit, response_timeout, &async |admin| call(admin).await).await {
+                    Ok(()) => {
                         self.leader.replace(Some(address));
-                        return Ok(reply);
+                        return Ok(());
                     }
                     Err(AttemptError::Final(failure)) => return Err(NoAnswer::Rejected(failure)),
                     Err(trouble) => search.saw(&address, trouble),

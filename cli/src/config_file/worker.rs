@@ -7,7 +7,7 @@ use common::ids::{PoolName, WorkerId};
 use common::rack::Rack;
 use common::weight::{WEIGHT_MAX, Weight};
 use tls::{Credentials, Member, Name};
-use worker::Bounds;
+use worker::{Bounds, WorkerConfig};
 
 use super::certificates::{self, Owner, TLS};
 use super::layers::{Key, Layers, key};
@@ -54,6 +54,12 @@ pub struct WorkerFile {
 }
 
 impl WorkerFile {
+    /// `address` is for display only.
+    pub fn worker_config(&self, address: String) -> WorkerConfig {
+        let Self { id, bounds, weight, pool, rack, .. } = self.clone();
+        WorkerConfig { id, address, bounds, weight, pool, rack }
+    }
+
     /// Loads and validates the configuration.
     pub fn load(path: Option<&Path>, insecure: bool) -> Result<Self, Failure> {
         let mut layers = Layers::read(path, KEYS)?;

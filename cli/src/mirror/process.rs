@@ -1,16 +1,14 @@
 //! Runs a leader and a worker in this process, with a table and a connection as in a fleet. The table is only in memory,
 //! because all persistent state of a mirror is in Kafka.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::clock::now_ms;
 use common::ids::{PoolName, RouteName, WorkerId};
 use common::lag::Lag;
-use common::net::{Closed, LeaderLink};
 use common::weight::Weight;
-use kafka_core::client::Clients;
+use kafka_net::clients::KafkaClients;
 use leader::net::{self, Dialer};
 use leader::routes::tombstones::{Finding, describe_stale_keys};
 use leader::{Leader, LeaderConfig, LeaderHandle};
@@ -19,8 +17,7 @@ use model::table::{Command, Envelope, TopicState};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use worker::host::ThisHost;
-use worker::{Bounds, Dial, RunError, WorkerConfig};
+use worker::{Bounds, Dial, Dialing, RunError, WorkerConfig};
 
 use super::args::MirrorArgs;
 use super::config::MirrorConfig;
@@ -42,7 +39,7 @@ pub struct Process {
 
 impl Process {
     /// Starts both.
-    pub async fn start<C: Clients>(config: &MirrorConfig, args: &MirrorArgs, clients: Arc<C>) -> Result<Self, Failure> {
+    pub async fn start(config: &MirrorConfig, args: &MirrorArgs) -> Result<Self, Failure> {
         let log: Arc<dyn CommandLog> = Arc::new(LocalLog::new(config.fleet.clone()));
         // These are the first entries of the log, so that the incarnation of the route is the same at each start. Stored
         // offsets contain it.
@@ -56,7 +53,7 @@ impl Process {
         }
         let (dialer, net) = net::in_process();
         let leader_config = LeaderConfig { is_mirror: true, ..LeaderConfig::default() };
-        let leader = Leader::start(log, Box::new(net), clients.clone(), leader_config).await.map_err(broken)?;
+        let leader = Leader::start(log, Box::new(net), Arc::new(KafkaClients), leader_config).await.map_err(broken)?;
         let handle = leader.handle();
         let shutdown = CancellationToken::new();
         let worker = WorkerConfig {
@@ -75,7 +72,7 @@ impl Process {
         let worker = tokio::spawn(async move {
             // The readiness of a mirror follows from the leader's table.
             let readiness = watch::Sender::new(None);
-            worker::run(worker, clients, Arc::new(ThisHost), InProcess(dialer), &readiness, stop).await
+            worker_net::run(worker, Box::new(InProcess(dialer)), &readiness, stop).await
         });
         Ok(Self { leader, handle, worker: Some(worker), shutdown })
     }
@@ -180,8 +177,8 @@ impl Process {
 struct InProcess(Dialer);
 
 impl Dial for InProcess {
-    fn dial(&mut self) -> impl Future<Output = Result<LeaderLink, Closed>> + Send {
-        self.0.dial()
+    fn dial(&mut self) -> Dialing<'_> {
+        Box::pin(self.0.dial())
     }
 }
 

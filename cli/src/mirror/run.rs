@@ -97,7 +97,7 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
             reset.with("--topic", found.backlog.skipped_topics()).and("--reset-offsets --to-earliest --execute")
         ));
     }
-    let process = Process::start(config, args, clients).await?;
+    let process = Process::start(config, args).await?;
     let mut mirror = Mirror {
         config,
         process,

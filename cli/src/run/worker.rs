@@ -9,12 +9,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kafka_net::clients::KafkaClients;
 use tls::Secure;
 use tokio_util::sync::CancellationToken;
+use worker::RunError;
 use worker::dial::Controllers;
-use worker::host::ThisHost;
-use worker::{RunError, WorkerConfig};
 
 use crate::client::host;
 use crate::config_file::WorkerFile;
@@ -53,14 +51,7 @@ pub fn run(args: &RunArgs) -> Result<(), Failure> {
 async fn serve(file: WorkerFile, stop: CancellationToken) -> Result<(), Failure> {
     let (readiness, _until_the_end) = http::open(file.http_listen, None).await?;
     systemd::started(&readiness);
-    let config = WorkerConfig {
-        id: file.id,
-        address: format!("{}, process {}", host(), std::process::id()),
-        bounds: file.bounds,
-        weight: file.weight,
-        pool: file.pool,
-        rack: file.rack,
-    };
+    let config = file.worker_config(format!("{}, process {}", host(), std::process::id()));
     let dial = match file.credentials {
         Some(credentials) => {
             tokio::spawn(credentials.clone().keep_current());
@@ -68,8 +59,7 @@ async fn serve(file: WorkerFile, stop: CancellationToken) -> Result<(), Failure>
         }
         None => Controllers::new(file.controllers),
     };
-    let (clients, host) = (Arc::new(KafkaClients), Arc::new(ThisHost));
-    ::worker::run(config, clients, host, dial, &readiness, stop).await.map_err(|error| match error {
+    worker_net::run(config, Box::new(dial), &readiness, stop).await.map_err(|error| match error {
         RunError::InUse(text) => Failure::conflict(text),
         error => Failure::failed(error),
     })

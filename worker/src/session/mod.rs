@@ -128,7 +128,7 @@ impl From<Closed> for Disconnect {
 
 impl<E: Engine> Session<'_, E> {
     /// Runs the session until shutdown or until the leader ends it, then releases all partitions.
-    pub async fn run(mut self, dial: &mut impl Dial) -> Result<SessionEnd, RunError> {
+    pub async fn run(mut self, dial: &mut dyn Dial) -> Result<SessionEnd, RunError> {
         let mut retries = 0;
         let mut in_use_since: Option<Instant> = None;
         let mut last_fleet_warning = String::new();
@@ -225,7 +225,7 @@ impl<E: Engine> Session<'_, E> {
     }
 
     /// Handles one connection from the first to the last message.
-    async fn run_connection(&mut self, link: &mut LeaderLink, dial: &mut impl Dial) -> Result<(), Disconnect> {
+    async fn run_connection(&mut self, link: &mut LeaderLink, dial: &mut dyn Dial) -> Result<(), Disconnect> {
         let Self { hello, engine, supervisor, host, lease, rates, unready_reason, shutdown } = self;
         let mut reporter = Reporter::after_hello(Moment::now());
         send(link, Up::Hello(hello.clone())).await?;

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
 use super::*;
+use crate::Dialing;
 use crate::engine::{Expected, Status};
 use crate::host::ThisHost;
 
@@ -81,10 +82,12 @@ struct Leader {
 }
 
 impl Dial for Leader {
-    async fn dial(&mut self) -> Result<LeaderLink, Closed> {
-        let (up, down) = in_process();
-        self.links.send(down).await.map_err(|_| Closed)?;
-        Ok(up)
+    fn dial(&mut self) -> Dialing<'_> {
+        Box::pin(async move {
+            let (up, down) = in_process();
+            self.links.send(down).await.map_err(|_| Closed)?;
+            Ok(up)
+        })
     }
 
     fn update_addresses(&mut self, controllers: &[String]) {

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use common::assignment::{Down, Inventory, Snapshot, Up, Version};
 use common::ids::SessionId;
-use common::net::{Closed, LeaderLink, in_process};
+use common::net::in_process;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
-use worker::dial::{Controllers, Dial};
+use worker::dial::{Controllers, Dial, Dialing};
 
 use crate::brokers::{Brokers, Direction, Process};
 use crate::dice::Dice;
@@ -53,53 +53,55 @@ impl Relay {
 }
 
 impl Dial for Relay {
-    async fn dial(&mut self) -> Result<LeaderLink, Closed> {
-        let mut leader = self.controllers.dial().await?;
-        let (worker_end, worker) = in_process();
-        let (mut up, down) = worker.split();
-        // Observe messages immediately, even if their delivery is delayed. Otherwise outdated ones would look current.
-        let (forward, mut forwarded) = mpsc::channel(UNDER_WAY_MAX);
-        let ear = self.ear.clone();
-        tokio::spawn(async move {
-            let mut session = None;
-            while let Some(up) = up.recv().await {
-                match &up {
-                    Up::Hello(hello) => session = Some(hello.session),
-                    Up::Inventory(inventory) => ear.reports(session, inventory),
-                    _ => {}
-                }
-                if forward.send(up).await.is_err() {
-                    return;
-                }
-            }
-        });
-        let ear = self.ear.clone();
-        tokio::spawn(async move {
-            loop {
-                let message = tokio::select! {
-                    up = forwarded.recv() => {
-                        let Some(up) = up else { return };
-                        if leader.send(up).await.is_err() {
-                            return;
-                        }
-                        continue;
+    fn dial(&mut self) -> Dialing<'_> {
+        Box::pin(async move {
+            let mut leader = self.controllers.dial().await?;
+            let (worker_end, worker) = in_process();
+            let (mut up, down) = worker.split();
+            // Observe messages immediately, even if their delivery is delayed. Otherwise outdated ones would look current.
+            let (forward, mut forwarded) = mpsc::channel(UNDER_WAY_MAX);
+            let ear = self.ear.clone();
+            tokio::spawn(async move {
+                let mut session = None;
+                while let Some(up) = up.recv().await {
+                    match &up {
+                        Up::Hello(hello) => session = Some(hello.session),
+                        Up::Inventory(inventory) => ear.reports(session, inventory),
+                        _ => {}
                     }
-                    message = leader.receive() => message,
-                    () = down.closed() => return,
-                };
-                let Ok(message) = message else { return };
-                let old = ear.old(&message);
-                down.send(message.clone());
-                if let Some(old) = old {
-                    sleep(HEARS_WITHIN).await;
-                    ear.brokers.world.bit("old-snapshot");
-                    down.send(Down::Snapshot(old));
-                    sleep(HEARS_WITHIN).await;
-                    down.send(message);
+                    if forward.send(up).await.is_err() {
+                        return;
+                    }
                 }
-            }
-        });
-        Ok(worker_end)
+            });
+            let ear = self.ear.clone();
+            tokio::spawn(async move {
+                loop {
+                    let message = tokio::select! {
+                        up = forwarded.recv() => {
+                            let Some(up) = up else { return };
+                            if leader.send(up).await.is_err() {
+                                return;
+                            }
+                            continue;
+                        }
+                        message = leader.receive() => message,
+                        () = down.closed() => return,
+                    };
+                    let Ok(message) = message else { return };
+                    let old = ear.old(&message);
+                    down.send(message.clone());
+                    if let Some(old) = old {
+                        sleep(HEARS_WITHIN).await;
+                        ear.brokers.world.bit("old-snapshot");
+                        down.send(Down::Snapshot(old));
+                        sleep(HEARS_WITHIN).await;
+                        down.send(message);
+                    }
+                }
+            });
+            Ok(worker_end)
+        })
     }
 }
 

@@ -50,7 +50,7 @@ pub async fn run(site: Arc<Site>, name: String, mut dice: Dice) -> turmoil::Resu
         let (unready_reason, shutdown) = (watch::Sender::new(None), CancellationToken::new());
         site.world.note(&name, format_args!("{process} started, {clock:?}"));
         site.worker_started(&process, &shutdown);
-        let work = worker::run(config, Arc::new(view), host, dial, &unready_reason, shutdown);
+        let work = worker::run(config, Arc::new(view), host, Box::new(dial), &unready_reason, shutdown);
         let ended = clock.time(&site.world, site.stops.stoppable(&name, work)).await;
         site.world.note(&name, format_args!("{process} ended: {ended:?}"));
         ended_well(&site, &process, ended);
