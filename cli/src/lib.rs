@@ -1,6 +1,6 @@
 //! The command `replisome`: parses the command line, runs one verb, and returns its exit code.
 //!
-//! It may use all other crates, and it alone uses `kafka/net`.
+//! It may use all other crates. Only it and `worker/net` use `kafka/net`.
 //!
 //! ```text
 //! main ─┬─ commands/   the nouns and verbs ─┬─ client/   finds the leader, over gRPC
@@ -10,7 +10,7 @@
 //!
 //! below all of them:   input/ (values and files), output/ (tables, JSON, progress, failures),
 //!                      help/ (examples), explain/ (what each code means),
-//!                      trial/ (the load and the verdict of the demo and the drill)
+//!                      trial/ (the load and the verdict of the demo and the drill), host (the process around a command)
 //! ```
 //!
 //! This crate owns the flags, the configuration files, the messages and the exit codes. `controller` makes the
@@ -25,6 +25,7 @@ mod explain;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod help;
+mod host;
 mod input;
 mod mirror;
 mod output;
@@ -35,13 +36,18 @@ mod released_test;
 mod run;
 mod trial;
 
+use std::ffi::OsString;
+use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::rc::Rc;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use common::printable;
 
+pub use crate::config_file::{ControllerFile, WorkerFile};
+pub use crate::host::Host;
 use crate::output::failure::Failure;
 
 /// Copies topics between Kafka clusters, without consumer group rebalances.
@@ -110,10 +116,30 @@ enum Verb {
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
     kafka_net::librdkafka::start_openssl();
-    let words = client::behind_the_noun(std::env::args_os());
-    let matches = command().try_get_matches_from(words);
+    run_line(&mut command(), std::env::args_os()).into()
+}
+
+/// Runs several command lines in one process, and builds their parser only once.
+pub struct Commands(Command);
+
+impl Default for Commands {
+    fn default() -> Self {
+        Self(command())
+    }
+}
+
+impl Commands {
+    /// Runs a command on this thread, which keeps the host. The first word names the program. Returns the exit code.
+    pub fn run(&mut self, host: Rc<dyn Host>, words: impl IntoIterator<Item = OsString>) -> u8 {
+        host::set_current(host);
+        run_line(&mut self.0, words)
+    }
+}
+
+fn run_line(command: &mut Command, words: impl IntoIterator<Item = OsString>) -> u8 {
+    let matches = command.try_get_matches_from_mut(client::behind_the_noun(words));
     let outcome = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
-        Ok(line) => run(line.verb).map(|()| ExitCode::SUCCESS),
+        Ok(line) => run(line.verb).map(|()| 0),
         Err(mut error) => {
             drop_hidden_suggestion(&mut error);
             suggest_nouns(&mut error);
@@ -123,7 +149,7 @@ pub fn main() -> ExitCode {
     };
     outcome.unwrap_or_else(|failure| {
         output::failure(failure.label, &failure);
-        failure.exit_code()
+        failure.exit as u8
     })
 }
 
@@ -157,12 +183,14 @@ fn run(verb: Verb) -> Result<(), Failure> {
 }
 
 /// Prints why no verb runs: an invalid command line, or a request for help or the version, which succeeds.
-fn not_run(error: &clap::Error) -> Result<ExitCode, Failure> {
-    let printed = error.print();
-    if !error.use_stderr() {
-        output::is_read(printed)?;
+fn not_run(error: &clap::Error) -> Result<u8, Failure> {
+    let text = |takes_colour| if takes_colour { error.render().ansi().to_string() } else { error.render().to_string() };
+    if error.use_stderr() {
+        let _ = host::current().write_stderr(&text(output::takes_colour(&io::stderr())));
+    } else {
+        output::is_read(host::current().write_stdout(&text(output::takes_colour(&io::stdout()))))?;
     }
-    Ok(ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2)))
+    Ok(u8::try_from(error.exit_code()).unwrap_or(2))
 }
 
 /// Removes the suggestion of a hidden flag from an error. Hidden flags exist only to explain why they are rejected.

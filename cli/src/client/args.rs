@@ -1,19 +1,19 @@
 //! The flags and environment variables that say how to reach a fleet.
 
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use proto::wire::Tcp;
 use tls::{Credentials, Secure};
 
 use super::attempt::{Access, Token};
 use super::fleet::Fleet;
 use super::retry::Client;
 use crate::input::values::{duration, host_and_port};
-use crate::output;
 use crate::output::failure::Failure;
 use crate::output::print::Format;
+use crate::{host, output};
 
 /// The environment variable with the controller addresses. `--controllers` overrides it.
 const CONTROLLERS_VARIABLE: &str = "REPLISOME_CONTROLLERS";
@@ -101,7 +101,7 @@ impl FleetArgs {
         let text = std::env::var(TOKEN_VARIABLE).unwrap_or_default();
         let Some(dir) = self.tls.clone().or_else(variable).or(default) else {
             return match text.is_empty() {
-                true => Ok(Access { wire: Arc::new(Tcp), token: Token::default(), credentials: None }),
+                true => Ok(Access { wire: host::current().wire(), token: Token::default(), credentials: None }),
                 false => Err(Failure::usage(format!(
                     "{TOKEN_VARIABLE} needs TLS: name the folder with the fleet's ca.crt in --tls or {TLS_VARIABLE}"
                 ))),
@@ -154,15 +154,16 @@ impl FleetArgs {
     /// Runs one command.
     pub fn run<T>(&self, work: impl AsyncFnOnce(Fleet) -> Result<T, Failure>) -> Result<T, Failure> {
         let fleet = self.fleet()?;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| Failure::failed(format!("can't start: {error}")))?;
-        let outcome = runtime.block_on(work(fleet));
-        // A pending DNS lookup must not delay the end of the process.
-        runtime.shutdown_background();
-        outcome
+        block_on(work(fleet))
     }
+}
+
+/// Runs the asynchronous part of a command.
+pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let mut outcome = None;
+    let ran = host::current().block_on(pin!(async { outcome = Some(work.await) }));
+    ran.map_err(|error| Failure::failed(format!("can't start: {error}")))?;
+    outcome.expect("the future has completed")
 }
 
 /// Whether a package has created a certificate for operators on this machine. `None` if this account may not see that. The

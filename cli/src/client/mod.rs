@@ -18,7 +18,7 @@ mod retry_test;
 mod search;
 
 pub use actor::host;
-pub use args::FleetArgs;
+pub use args::{FleetArgs, block_on};
 pub use attempt::Admin;
 pub use fleet::{Fleet, given_or_only_route, lasting_routes, leader_address, routes, status, topics};
 pub use leading_flags::behind_the_noun;

@@ -19,7 +19,7 @@ use kafka_net::clients::KafkaClients;
 use proto::v1::{CheckClusterReply, CheckClusterRequest, ClusterFinding};
 use serde::Serialize;
 
-use crate::client::{Fleet, FleetArgs};
+use crate::client::{Fleet, FleetArgs, block_on};
 use crate::daemon::signals::{Signals, ignore_hangup, unless_signal};
 use crate::input::properties::PropertyArgs;
 use crate::output::failure::{Exit, Failure};
@@ -53,10 +53,7 @@ impl CheckArgs {
         match (self.name, self.properties.read_for_own_use()?) {
             (name, Some(properties)) => {
                 let name = name.unwrap_or_else(|| ClusterName::new("target").expect("a valid name"));
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-                let runtime = runtime.map_err(|error| Failure::failed(format!("can't start: {error}")))?;
-                let reply = runtime.block_on(check_here(ClusterConfig { name: name.clone(), properties }, &topic));
-                runtime.shutdown_background();
+                let reply = block_on(check_here(ClusterConfig { name: name.clone(), properties }, &topic));
                 Report::new(&name, &topic, reply?).print(fleet.format())
             }
             (Some(name), None) => fleet.with_default_timeout(TIMEOUT_DEFAULT).run(async |fleet| {

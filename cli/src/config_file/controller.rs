@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use leader::LeaderConfig;
+use raft::RaftSettings;
 use tls::TlsMode;
 
 use super::certificates::{self, Owner, TLS};
@@ -74,6 +75,27 @@ pub struct ControllerFile {
 }
 
 impl ControllerFile {
+    pub fn raft_settings(&self) -> RaftSettings {
+        RaftSettings {
+            node: self.node_id,
+            dir: self.data_dir.clone(),
+            advertise: self.advertise.clone(),
+            initial_members: self.initial_members.clone(),
+        }
+    }
+
+    pub fn leader_config(&self) -> LeaderConfig {
+        let defaults = LeaderConfig::default();
+        LeaderConfig {
+            heartbeat: self.heartbeat.unwrap_or(defaults.heartbeat),
+            lease: self.lease.unwrap_or(defaults.lease),
+            reconnect_grace: self.reconnect_grace.unwrap_or(defaults.reconnect_grace),
+            mass_loss_hold: self.mass_loss_hold.unwrap_or(defaults.mass_loss_hold),
+            load_cool_down: self.load_cool_down.unwrap_or(defaults.load_cool_down),
+            ..defaults
+        }
+    }
+
     /// Loads and validates the configuration.
     pub fn load(path: Option<&Path>, insecure: bool) -> Result<Self, Failure> {
         Self::of(Layers::read(path, KEYS)?, insecure)

@@ -1,7 +1,6 @@
 //! The failure of a command: an exit code for scripts and a message for the user.
 
 use std::fmt;
-use std::process::ExitCode;
 
 use common::plural::and_more;
 use common::printable;
@@ -88,11 +87,6 @@ impl Failure {
             Some(more) => self.with_lines([more]),
             None => self,
         }
-    }
-
-    /// The exit code of the process.
-    pub fn exit_code(&self) -> ExitCode {
-        ExitCode::from(self.exit as u8)
     }
 }
 

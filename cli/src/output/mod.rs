@@ -26,10 +26,11 @@ pub mod switched;
 pub mod units;
 
 use std::fmt;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 
 use common::printable;
 
+use crate::host;
 use failure::Failure;
 
 pub use common::plural::grouped;
@@ -62,8 +63,7 @@ pub fn verbatim(text: &str) -> Result<(), Failure> {
 }
 
 fn write_line(text: impl fmt::Display) -> Result<bool, Failure> {
-    let mut stdout = io::stdout().lock();
-    is_read(writeln!(stdout, "{text}").and_then(|()| stdout.flush()))
+    is_read(host::current().write_stdout(&format!("{text}\n")))
 }
 
 /// Interprets the result of a write to stdout. Returns false if the reader has closed the pipe.
@@ -82,7 +82,7 @@ pub fn note(message: impl fmt::Display) {
     let text = message.trim_start_matches(' ');
     let text = prose::wrap(text, &message[..message.len() - text.len()], prose::stderr_width());
     live::erase_line();
-    let _ = writeln!(io::stderr().lock(), "{}", coloured(&text, &io::stderr()));
+    let _ = host::current().write_stderr(&(coloured(&text, &io::stderr()) + "\n"));
 }
 
 /// Writes the lines of a failure to stderr, after a label such as `error`.

@@ -48,4 +48,5 @@ pub use node::{Confirmation, RaftNode};
 pub use peers::service::PeerService;
 pub use storage::backend::{Pair, Pairs, Storage, Tree};
 pub use storage::repair::{Aside, Repaired, repair};
+pub use storage::sled_dir::SledDir;
 pub use types::settings::{OpenError, RaftSettings, RaftTuning};

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 
 use common::config::ClusterConfig;
-use kafka_core::client::Clients;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::reader::{IsolationLevel, ReadClusters, Reader};
 use kafka_core::error::Error;
-use kafka_net::clients::KafkaClients;
 
 use super::failure::Failure;
 use super::plan::Plan;
@@ -20,11 +18,11 @@ pub struct Connections {
 
 impl Connections {
     pub fn open(plan: &Plan) -> Result<Self, Failure> {
-        let admin = |cluster: &ClusterConfig| KafkaClients.admin(cluster).map_err(|error| on(cluster, error));
+        let admin = |cluster: &ClusterConfig| plan.kafka.admin(cluster).map_err(|error| on(cluster, error));
         let source = admin(&plan.source)?;
         let target = admin(&plan.target)?;
         let clusters = ReadClusters::Both(&plan.source, &plan.target, IsolationLevel::ReadCommitted);
-        Ok(Self { source, target, reader: Reader::open(&KafkaClients, clusters).map_err(Failure::failed)? })
+        Ok(Self { source, target, reader: plan.reader(clusters).map_err(Failure::failed)? })
     }
 }
 

@@ -1,5 +1,8 @@
 //! The requests to the fleet's leader. The CLI sends them.
 
+use std::sync::Arc;
+
+use leader::clusters::ClusterAccess;
 use proto::v1::{
     Assignment, GetAuditReply, GetTopologyReply, ListClustersReply, ListStrandedReply, ListStrandedRequest,
     ReportAuditRequest, Route, Topic,
@@ -10,6 +13,9 @@ use super::failure::Failure;
 /// A request about a route that does not exist fails with `NotFound`.
 #[expect(async_fn_in_trait, reason = "one thread sends all requests, so the futures need not be Send")]
 pub trait Fleet {
+    /// Creates the clients for the clusters of this fleet.
+    fn kafka(&self) -> Arc<dyn ClusterAccess>;
+
     async fn clusters(&self) -> Result<ListClustersReply, Failure>;
 
     async fn route(&self, name: &str) -> Result<Route, Failure>;

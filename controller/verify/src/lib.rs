@@ -1,6 +1,6 @@
 //! Compares the records of a route's topics on both clusters, for `replisome verify`. It prints nothing.
 //!
-//! It may use `controller/leader`, `controller/logs`, `controller/model` and `kafka/`. It runs in the process of the
+//! It may use `controller/leader`, `controller/logs`, `controller/model` and `kafka/`, except `kafka/net`. It runs in the process of the
 //! command, and reads the clusters itself, with the client properties that the fleet has for them.
 //!
 //! ```text

@@ -1,15 +1,17 @@
 //! Asks the fleet what to compare.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::route_options::RouteOptions;
 use common::states::TopicState;
 use common::streams::is_purged;
-use kafka_core::client::Clients;
+use kafka_core::client::reader::{ReadClusters, Reader};
+use kafka_core::error::Error;
 use kafka_core::transform::Provenance;
-use kafka_net::clients::KafkaClients;
+use leader::clusters::ClusterAccess;
 use model::topology::Relation;
 use proto::v1::start_position::At;
 use proto::v1::{
@@ -22,6 +24,7 @@ use super::stranded::Stranded;
 use super::two_way::TwoWayTopic;
 
 pub struct Plan {
+    pub kafka: Arc<dyn ClusterAccess>,
     pub source: ClusterConfig,
     pub target: ClusterConfig,
     /// The group with the route's committed offsets. `None` if the route was removed.
@@ -79,11 +82,16 @@ pub struct OtherSource {
 }
 
 impl Plan {
+    pub fn reader(&self, clusters: ReadClusters<'_>) -> Result<Reader, Error> {
+        Ok(Reader::new(self.kafka.fetch_client(clusters)?, clusters))
+    }
+
     pub async fn of(fleet: &impl Fleet, name: &RouteName, topic: Option<&TopicName>) -> Result<Self, Failure> {
         let name = name.as_str();
         let route = fleet.route(name).await?;
         let ListClustersReply { clusters, known_clusters } = fleet.clusters().await?;
-        KafkaClients.set_known_clusters(&KnownCluster::parse_list(known_clusters).map_err(Failure::failed)?);
+        let kafka = fleet.kafka();
+        kafka.set_known_clusters(&KnownCluster::parse_list(known_clusters).map_err(Failure::failed)?);
         let cluster = |name: &str| {
             let found = clusters.iter().filter_map(|status| status.cluster.as_ref()).find(|known| known.name == name);
             let found = found.ok_or_else(|| Failure::failed(format!("cluster {name} has been removed")))?;
@@ -159,6 +167,7 @@ impl Plan {
         let handed_over = handed_over.map(|row| row.topic.clone()).collect();
         let has_opposite = !route.way_back_of.is_empty() || replies.partner.is_some();
         let mut plan = Self {
+            kafka,
             source,
             target,
             group: Some(route.group),
@@ -252,6 +261,7 @@ impl Plan {
             });
         }
         Self {
+            kafka: self.kafka.clone(),
             source: self.target.clone(),
             target: self.source.clone(),
             group: None,

@@ -5,17 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use common::config::ClusterConfig;
 use common::ids::TopicName;
 use common::plural::listed;
 use common::reason::Side;
 use common::route_options::Schemas;
-use kafka_core::client::Clients;
 use kafka_core::client::schemas::TopicPair;
 use kafka_core::error::Error;
 use kafka_core::transform::{ComparableId, Field, FoundId, SchemaId};
-use kafka_net::clients::KafkaClients;
-use kafka_registry::{Judge, Registries, Registry, Verdict, map_in_threads};
+use kafka_registry::{Judge, Registries, Verdict, map_in_threads};
 use logs::compare::CopiedPartition;
 
 use super::id_samples::IdSample;
@@ -173,10 +170,8 @@ impl State {
         if let Some(registries) = &self.registries {
             return Ok(registries.clone());
         }
-        let registry = |cluster: &ClusterConfig| {
-            KafkaClients.registry_transport(cluster).map(|transport| Registry::new(cluster.name.clone(), transport))
-        };
-        let registries = Registries::new(registry(&plan.source)?, registry(&plan.target)?, &plan.options)?;
+        let registries =
+            Registries::new(plan.kafka.registry(&plan.source)?, plan.kafka.registry(&plan.target)?, &plan.options)?;
         Ok(self.registries.insert(Arc::new(registries)).clone())
     }
 }

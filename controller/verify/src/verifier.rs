@@ -20,13 +20,11 @@ use common::record_rules::RuleHistory;
 use common::route_options::Schemas;
 use common::streams::is_purged;
 use futures_util::future::join_all;
-use kafka_core::client::Clients;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::client::batches::BEHIND_END;
 use kafka_core::client::reader::{Budget, ReadClusters, Reader};
 use kafka_core::error::{Error, ErrorKind};
 use kafka_core::transform::{Transform, rules_of};
-use kafka_net::clients::KafkaClients;
 use logs::compare::keys::read_other_sources;
 use logs::compare::{CopiedPartition, time_lookup};
 use logs::translation::offset::{SourceOffset, untyped};
@@ -335,9 +333,9 @@ impl<'a> Verifier<'a> {
     fn connect_other_sources(&mut self, jobs: &[Job]) {
         let plan = self.plan;
         let connect = |cluster: &ClusterConfig| {
-            let admin = KafkaClients.admin(cluster)?;
+            let admin = plan.kafka.admin(cluster)?;
             admin.cluster_id()?;
-            Ok::<_, Error>(OtherCluster { admin, reader: Reader::open(&KafkaClients, ReadClusters::Source(cluster))? })
+            Ok::<_, Error>(OtherCluster { admin, reader: plan.reader(ReadClusters::Source(cluster))? })
         };
         let compacted = jobs.iter().filter(|job| job.compares_keys());
         let others = compacted.filter_map(|job| plan.other_sources.get(job.partition.source.topic.as_str())).flatten();

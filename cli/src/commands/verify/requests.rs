@@ -1,5 +1,8 @@
 //! Sends the requests of a comparison to the fleet, and gives its failures their exit codes.
 
+use std::sync::Arc;
+
+use leader::clusters::ClusterAccess;
 use proto::v1::{
     Assignment, GetAuditReply, GetAuditRequest, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest,
     ListClustersReply, ListClustersRequest, ListRoutesRequest, ListStrandedReply, ListStrandedRequest,
@@ -8,10 +11,15 @@ use proto::v1::{
 use verify::FailureKind;
 
 use crate::client::{self, Fleet};
+use crate::host;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print;
 
 impl verify::Fleet for Fleet {
+    fn kafka(&self) -> Arc<dyn ClusterAccess> {
+        host::current().kafka()
+    }
+
     async fn clusters(&self) -> Result<ListClustersReply, verify::Failure> {
         Ok(self.client.read(async |mut admin| admin.list_clusters(ListClustersRequest::default()).await).await?)
     }

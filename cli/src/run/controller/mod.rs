@@ -12,24 +12,13 @@ mod repair;
 mod restore;
 mod run;
 
-use raft::{OpenError, RaftSettings};
+use raft::OpenError;
 
-use crate::config_file::ControllerFile;
 use crate::output::failure::Failure;
 
 pub use repair::{RepairArgs, repair};
 pub use restore::{RestoreArgs, restore};
 pub use run::{RunArgs, run};
-
-/// The settings of the log from the configuration file.
-fn raft_settings(file: &ControllerFile) -> RaftSettings {
-    RaftSettings {
-        node: file.node_id,
-        dir: file.data_dir.clone(),
-        advertise: file.advertise.clone(),
-        initial_members: file.initial_members.clone(),
-    }
-}
 
 /// Converts an error of a command that left the data directory unchanged.
 fn untouched(error: &OpenError) -> Failure {

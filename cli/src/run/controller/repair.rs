@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use raft::{self, Aside, Repaired};
 
-use super::{raft_settings, untouched};
+use super::untouched;
 use crate::config_file::ControllerFile;
 use crate::output::failure::Failure;
 use crate::{daemon, output};
@@ -23,7 +23,7 @@ pub struct RepairArgs {
 
 /// Repairs the data directory and prints a report.
 pub fn repair(args: &RepairArgs) -> Result<(), Failure> {
-    let settings = raft_settings(&ControllerFile::load(args.config.as_deref(), true)?);
+    let settings = ControllerFile::load(args.config.as_deref(), true)?.raft_settings();
     daemon::create_private_files();
     let Repaired { aside, entries, term } =
         raft::repair(&settings.dir, settings.node).map_err(|error| untouched(&error))?;

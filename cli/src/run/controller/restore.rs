@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use common::file;
 use raft::{self, Backup, BackupOf};
 
-use super::{raft_settings, untouched};
+use super::untouched;
 use crate::config_file::ControllerFile;
 use crate::output::failure::Failure;
 use crate::{daemon, output};
@@ -34,7 +34,7 @@ pub fn restore(args: &RestoreArgs) -> Result<(), Failure> {
     let bytes = file::read(&args.file, BACKUP_MIB_MAX)
         .map_err(|error| Failure::usage(format!("{name}: can't be read: {error}")))?;
     let backup = Backup::from_bytes(&bytes).map_err(|error| Failure::usage(format!("{name}: {error}")))?;
-    let settings = raft_settings(&config);
+    let settings = config.raft_settings();
     daemon::create_private_files();
     let BackupOf { fleet, revision, .. } = raft::restore(&settings, backup).map_err(|error| untouched(&error))?;
     let (dir, node) = (settings.dir.display(), settings.node);

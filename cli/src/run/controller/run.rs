@@ -5,11 +5,9 @@ use std::sync::Arc;
 
 use controller::node::{self, ActiveClusters, ControllerConfig};
 use kafka_net::clients::KafkaClients;
-use leader::LeaderConfig;
 use tls::TlsMode;
 use tokio_util::sync::CancellationToken;
 
-use super::raft_settings;
 use crate::config_file::ControllerFile;
 use crate::daemon::{self, ProcessArgs, http, systemd};
 use crate::output::failure::Failure;
@@ -40,20 +38,15 @@ pub fn run(args: &RunArgs) -> Result<(), Failure> {
 }
 
 async fn serve(file: ControllerFile, stop: CancellationToken) -> Result<(), Failure> {
-    let defaults = LeaderConfig::default();
-    let leader = LeaderConfig {
-        heartbeat: file.heartbeat.unwrap_or(defaults.heartbeat),
-        lease: file.lease.unwrap_or(defaults.lease),
-        reconnect_grace: file.reconnect_grace.unwrap_or(defaults.reconnect_grace),
-        mass_loss_hold: file.mass_loss_hold.unwrap_or(defaults.mass_loss_hold),
-        load_cool_down: file.load_cool_down.unwrap_or(defaults.load_cool_down),
-        ..defaults
-    };
     if let TlsMode::Guarded { credentials, .. } = &file.tls_mode {
         tokio::spawn(credentials.clone().keep_current());
     }
-    let (raft, listen) = (raft_settings(&file), file.listen.to_string());
-    let config = ControllerConfig { raft, listen, tls_mode: file.tls_mode, leader };
+    let config = ControllerConfig {
+        raft: file.raft_settings(),
+        listen: file.listen.to_string(),
+        leader: file.leader_config(),
+        tls_mode: file.tls_mode,
+    };
     let active = file.http_listen.map(|_| ActiveClusters::default());
     let (readiness, _until_the_end) = http::open(file.http_listen, active.clone()).await?;
     // The readiness first changes when the port and the data directory are open.

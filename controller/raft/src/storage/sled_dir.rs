@@ -38,7 +38,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An open directory. Closed when the last owner drops it.
 #[derive(Debug)]
-pub(crate) struct SledDir {
+pub struct SledDir {
     dir: PathBuf,
     db: Db,
     log: sled::Tree,
