@@ -11,6 +11,7 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use crate::admin::{self, CALL_DEADLINE};
 use crate::produce::{HeaderField, NewRecord};
+use crate::simulated;
 
 /// Longest time for a reader to wait for a record or the end of a partition.
 const STALL_DEADLINE: Duration = Duration::from_secs(30);
@@ -32,31 +33,49 @@ pub struct Record {
     pub headers: Vec<HeaderField>,
 }
 
+impl Record {
+    pub(crate) fn of(message: &BorrowedMessage<'_>) -> Self {
+        let headers = message.headers().into_iter().flat_map(Headers::iter);
+        Self {
+            partition: message.partition(),
+            offset: message.offset(),
+            timestamp: message.timestamp().to_millis(),
+            key: message.key().map(<[u8]>::to_vec),
+            value: message.payload().map(<[u8]>::to_vec),
+            headers: headers.map(|header| (header.key.to_owned(), header.value.map(<[u8]>::to_vec))).collect(),
+        }
+    }
+
+    fn hash(&self) -> u64 {
+        let headers = self.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref()));
+        hash_fields(self.timestamp, self.key.as_deref(), self.value.as_deref(), headers)
+    }
+}
+
 /// One hash per record, in order, by partition. It covers timestamp, key, value and headers, but not the offset. Small
 /// enough for millions of records.
 pub type Hashes = BTreeMap<i32, Vec<u64>>;
 
 /// The topic's records, ordered by partition and offset.
 pub fn read(bootstrap: &str, topic: &str) -> Vec<Record> {
-    let parts = each_partition(bootstrap, topic, |records: &mut Vec<Record>, message| {
-        let headers = message.headers().map(|headers| {
-            let owned = headers.iter().map(|header| (header.key.to_owned(), header.value.map(<[u8]>::to_vec)));
-            owned.collect()
-        });
-        records.push(Record {
-            partition: message.partition(),
-            offset: message.offset(),
-            timestamp: message.timestamp().to_millis(),
-            key: message.key().map(<[u8]>::to_vec),
-            value: message.payload().map(<[u8]>::to_vec),
-            headers: headers.unwrap_or_default(),
-        });
-    });
+    if let Some(simulation) = simulated::current() {
+        return simulation.read(bootstrap, topic, |_| true);
+    }
+    let parts =
+        each_partition(bootstrap, topic, |records: &mut Vec<Record>, message| records.push(Record::of(message)));
     parts.into_values().flatten().collect()
 }
 
 /// The hashes of the topic's records.
 pub fn hashes(bootstrap: &str, topic: &str) -> Hashes {
+    if let Some(simulation) = simulated::current() {
+        let mut hashes =
+            Hashes::from_iter((0..simulation.admin(bootstrap).partitions(topic)).map(|it| (it, Vec::new())));
+        for record in simulation.read(bootstrap, topic, |_| true) {
+            hashes.entry(record.partition).or_default().push(record.hash());
+        }
+        return hashes;
+    }
     each_partition(bootstrap, topic, |hashes: &mut Vec<u64>, message| hashes.push(hash(message)))
 }
 

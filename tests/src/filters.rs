@@ -58,6 +58,10 @@ impl FilteredTopic {
         }
     }
 
+    pub fn update(&self, fleet: &Fleet, flags: &[&str]) {
+        fleet.ok(&[&["route", "update", self.name], flags].concat());
+    }
+
     pub fn source_end(&self) -> i64 {
         self.source.offsets(self.name, 0, true).1
     }

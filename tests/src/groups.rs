@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::panic::resume_unwind;
-use std::thread;
 
 use crate::admin::Admin;
 use crate::contents::{self, Record};
 use crate::fleet::{Fleet, TIMEOUT};
 use crate::produce::{NewRecord, Producer};
 use crate::random::Random;
-use crate::wait;
+use crate::{threads, wait};
 
 /// Settings of a compacted topic that stop further compaction.
 pub const FROZEN: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000")];
@@ -92,7 +91,7 @@ fn places<'a>(admin: &Admin, topics: &[&'a str], groups: &'a [String]) -> Vec<(&
 
 /// Calls `work` for each item, for several at a time: most of it is waiting.
 pub fn each<I: Sync, T: Send>(items: &[I], work: impl Fn(&I) -> T + Sync) -> Vec<T> {
-    thread::scope(|scope| {
+    threads::scope(|scope| {
         let parts = items.chunks(items.len().div_ceil(8));
         let threads: Vec<_> = parts.map(|part| scope.spawn(|| part.iter().map(&work).collect::<Vec<T>>())).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic))).collect()

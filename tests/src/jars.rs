@@ -174,6 +174,7 @@ pub fn make_once(directory: &Path, make: impl FnOnce(&Path)) {
 
 /// The cache outside the tree.
 pub fn cache() -> PathBuf {
+    crate::simulated::refuse("a Java program");
     let from = |variable: &str| env::var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from);
     from("REPLISOME_CACHE")
         .or_else(|| from("XDG_CACHE_HOME").map(|path| path.join("replisome")))

@@ -14,6 +14,7 @@ use rdkafka::metadata::Metadata;
 use crate::child::{self, Child, Signal};
 use crate::jars::{self, Jars, SHORT_LIVED};
 use crate::scratch::{self, Scratch};
+use crate::simulated::{self, Simulation};
 use crate::socket_client::SocketClient;
 use crate::{admin, contents, load, ports, wait};
 
@@ -137,9 +138,35 @@ fn with_coordinators(cluster: KafkaCluster) -> KafkaCluster {
 impl KafkaCluster {
     /// Starts a private cluster and waits until it answers.
     pub fn start(name: &str, options: Options<'_>) -> Self {
+        if let Some(simulation) = simulated::current() {
+            return Self::start_simulated(simulation, name, options);
+        }
         let cluster = Self::prepare(name, options, Role::BrokerAndController);
         cluster.start_again();
         cluster
+    }
+
+    fn start_simulated(simulation: &dyn Simulation, name: &str, options: Options<'_>) -> Self {
+        assert_eq!(options.release, Release::Current, "only the current release is simulated");
+        let port = ports::free();
+        let bootstrap = format!("127.0.0.1:{port}");
+        let authorizer = Vec::from_iter((!options.users.is_empty()).then_some(AUTHORIZER));
+        simulation.start_cluster(&bootstrap, &[QUICK_START, &authorizer, options.properties].concat());
+        let sasl_bootstrap = format!("127.0.0.1:{}", ports::free());
+        simulation.start_proxy(&sasl_bootstrap, &bootstrap);
+        Self {
+            port,
+            bootstrap,
+            sasl_bootstrap,
+            voter: String::new(),
+            scratch: Scratch::new(name),
+            jars: Jars::Kafka,
+            classes: None,
+            java_flags: Vec::new(),
+            is_benchmarked: false,
+            broker: Mutex::new(None),
+            _zookeeper: None,
+        }
     }
 
     /// Starts a controller that is no broker. Brokers that [`Self::join`] it wait until it answers.
@@ -157,6 +184,7 @@ impl KafkaCluster {
     }
 
     fn prepare(name: &str, options: Options<'_>, role: Role<'_>) -> Self {
+        simulated::refuse("a cluster of several processes");
         let (plain, sasl, controller) = (ports::free(), ports::free(), ports::free());
         let scratch = Scratch::new(name);
         let data = scratch.path().join("data");
@@ -194,8 +222,7 @@ impl KafkaCluster {
             let jaas = format!("{module}{};", users.collect::<String>());
             properties.push(("sasl.enabled.mechanisms", "PLAIN".to_owned()));
             properties.push(("listener.name.sasl_plaintext.plain.sasl.jaas.config", jaas));
-            let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-            properties.push(("authorizer.class.name", authorizer.to_owned()));
+            properties.push((AUTHORIZER.0, AUTHORIZER.1.to_owned()));
             properties.push(("super.users", "User:ANONYMOUS".to_owned()));
         }
         let mut protocols = PROTOCOLS.to_owned();
@@ -240,9 +267,14 @@ impl KafkaCluster {
 
     /// Starts two private clusters at the same time.
     pub fn start_pair(name: &str, options: Options<'_>) -> (Self, Self) {
+        let start = |side: &str| Self::start(&format!("{name}-{side}"), options);
+        // Another thread of the scenario could wait for these clusters behind a lock, and then no time would pass.
+        if simulated::current().is_some() {
+            return (start("source"), start("target"));
+        }
         thread::scope(|scope| {
-            let source = scope.spawn(|| Self::start(&format!("{name}-source"), options));
-            let target = scope.spawn(|| Self::start(&format!("{name}-target"), options));
+            let source = scope.spawn(|| start("source"));
+            let target = scope.spawn(|| start("target"));
             (source.join().expect("start the source cluster"), target.join().expect("start the target cluster"))
         })
     }
@@ -277,11 +309,17 @@ impl KafkaCluster {
 
     /// Ends the broker with SIGKILL. Its data remains.
     pub fn kill(&self) {
+        if let Some(simulation) = simulated::current() {
+            return simulation.set_down(&self.bootstrap, true);
+        }
         self.broker().take().expect("the broker runs").kill();
     }
 
     /// Ends the broker with SIGTERM and waits until it has ended. Its data remains.
     pub fn stop(&self) {
+        if simulated::current().is_some() {
+            return self.kill();
+        }
         let mut broker = self.broker().take().expect("the broker runs");
         broker.signal(Signal::Terminate);
         assert!(broker.wait(STOP_DEADLINE).is_some(), "the broker did not stop:\n{}", self.log_tail());
@@ -290,6 +328,9 @@ impl KafkaCluster {
     /// Starts the broker with the same ports and data after [`Self::kill`] or [`Self::stop`], and waits until it
     /// answers.
     pub fn start_again(&self) {
+        if let Some(simulation) = simulated::current() {
+            return simulation.set_down(&self.bootstrap, false);
+        }
         self.spawn();
         self.wait_until_it_answers();
     }
@@ -319,6 +360,12 @@ impl KafkaCluster {
 
     /// After [`Self::kill`], starts an empty cluster with the same address and the same cluster id.
     pub fn rebuild(&self) {
+        if simulated::current().is_some() {
+            let admin = admin::Admin::new(&self.bootstrap);
+            admin.groups().iter().for_each(|group| admin.delete_group(group));
+            admin.topics().keys().for_each(|topic| admin.delete_topic(topic));
+            return self.start_again();
+        }
         let data = self.scratch.path().join("data");
         fs::remove_dir_all(&data).expect("remove the data");
         format_storage(self.jars, &data, self.port, 1);
@@ -333,6 +380,7 @@ impl KafkaCluster {
 
     /// Removes the latest part of a partition's log, as after a crash of a machine. The broker must be stopped.
     pub fn lose_latest(&self, topic: &str, partition: i32, bytes: u64) {
+        simulated::refuse("the disk of a broker");
         let log = self.scratch.path().join(format!("data/{topic}-{partition}/{:020}.log", 0));
         let log = fs::File::options().write(true).open(log).expect("open the log");
         let size = log.metadata().expect("read the size of the log").len();
@@ -341,6 +389,7 @@ impl KafkaCluster {
 
     /// The files with a partition's batches.
     pub fn segments(&self, topic: &str, partition: i32) -> Vec<PathBuf> {
+        simulated::refuse("the disk of a broker");
         let files = fs::read_dir(self.scratch.path().join(format!("data/{topic}-{partition}"))).expect("list the log");
         let paths = files.flatten().map(|file| file.path());
         paths.filter(|path| path.extension().is_some_and(|ending| ending == "log")).collect()
@@ -348,6 +397,7 @@ impl KafkaCluster {
 
     /// Lets a partition that is created later start at this offset: its log begins with an empty segment.
     pub fn start_log_at(&self, topic: &str, partition: i32, offset: i64) {
+        simulated::refuse("the disk of a broker");
         let log = self.scratch.path().join(format!("data/{topic}-{partition}"));
         fs::create_dir(&log)
             .and_then(|()| fs::write(log.join(format!("{offset:020}.log")), ""))
@@ -385,6 +435,7 @@ impl KafkaCluster {
     }
 }
 
+const AUTHORIZER: (&str, &str) = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
 const PROTOCOLS: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT";
 
 /// Settings for a cluster of one broker that starts and compacts quickly, and does not wait for group members.

@@ -7,6 +7,7 @@ use std::process::Command;
 use crate::jars::Jars;
 use crate::kafka_cluster::quick_start_flags;
 use crate::scratch::Scratch;
+use crate::simulated;
 
 /// Runs the tool with this class name, and returns its stdout.
 ///
@@ -23,6 +24,7 @@ pub fn run(class: &str, args: &[&str]) -> String {
 
 /// The command that runs the tool with this class name.
 pub fn command(class: &str) -> Command {
+    simulated::refuse("a tool of Kafka");
     let mut java = Jars::Kafka.java_without_logging(256);
     java.args(quick_start_flags());
     // The tools print their results to stdout, so their log must not go there.

@@ -6,6 +6,8 @@
 //! A test uses the shared clusters or starts its own. It fills a topic with `produce`, starts the binary with
 //! `process`, waits with `wait`, reads both clusters with `contents`, and compares them with `compare`.
 //!
+//! In a scenario, the same helpers use the clusters and processes of [`simulated`].
+//!
 //! Every wait has a deadline and a name. Every child process ends with the test process. Scratch directories are
 //! removed. If a test panics, `tests/logs/` keeps the logs of that run.
 
@@ -17,6 +19,7 @@ pub mod certificates;
 pub mod child;
 pub mod cluster_check;
 pub mod compare;
+pub mod consumer;
 pub mod contents;
 pub mod distant_cluster;
 pub mod dns_name;
@@ -54,6 +57,7 @@ pub mod replicated_cluster;
 pub mod rolling;
 pub mod schema_registry;
 pub mod scratch;
+pub mod simulated;
 pub mod sites;
 pub mod small_routes;
 pub mod socket_client;

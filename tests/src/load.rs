@@ -1,12 +1,16 @@
 //! Produces load on source topics, in bulk or at a steady pace. Every value contains a unique number. Never reads the
 //! results.
 
+use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::produce::{NewRecord, Producer};
+use crate::threads::Threads;
+use crate::wait;
+
+/// A load notices its stop after at most this time.
+const STOP_DELAY_MAX: Duration = Duration::from_millis(50);
 
 /// The pace of a steady load.
 #[derive(Clone, Copy, Debug)]
@@ -32,10 +36,7 @@ pub fn usual_pace() -> Pace {
 
 /// A producer that runs until it is stopped or dropped.
 #[derive(Debug)]
-pub struct Load {
-    stop: Option<Sender<()>>,
-    thread: Option<JoinHandle<u64>>,
-}
+pub struct Load(Threads<u64>);
 
 /// A record with a value that is unique in this process.
 pub fn numbered(partition: i32, value_len: usize) -> NewRecord {
@@ -79,31 +80,33 @@ impl Load {
         };
         let mut sent = send_round(&producer);
         producer.flush();
-        let (stop, stopped) = channel::<()>();
-        let thread = std::thread::spawn(move || {
+        let mut thread = Threads::default();
+        thread.spawn(move |goes_on| {
             let mut due = Instant::now() + pace.interval;
-            while stopped.recv_timeout(due.saturating_duration_since(Instant::now())) == Err(RecvTimeoutError::Timeout)
-            {
-                sent += send_round(&producer);
-                due += pace.interval;
+            while goes_on() {
+                let now = Instant::now();
+                if now < due {
+                    wait::pass((due - now).min(STOP_DELAY_MAX));
+                } else {
+                    sent += send_round(&producer);
+                    due += pace.interval;
+                }
             }
             producer.flush();
             sent
         });
-        Self { stop: Some(stop), thread: Some(thread) }
+        Self(thread)
     }
 
     /// Stops the load, waits until the broker has stored all records, and returns their number.
     pub fn stop(mut self) -> u64 {
-        self.stop = None;
-        self.thread.take().expect("not stopped before").join().expect("the load reached the broker")
+        mem::take(&mut self.0).try_stop().expect("the load reached the broker")[0]
     }
 }
 
 impl Drop for Load {
     fn drop(&mut self) {
-        self.stop = None;
-        let ended = self.thread.take().map(JoinHandle::join);
-        assert!(std::thread::panicking() || !matches!(ended, Some(Err(_))), "the load did not reach the broker");
+        let ended = mem::take(&mut self.0).try_stop();
+        assert!(std::thread::panicking() || ended.is_ok(), "the load did not reach the broker");
     }
 }

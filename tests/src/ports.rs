@@ -4,9 +4,11 @@
 use std::fs::File;
 use std::net::TcpListener;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::{env, fs, process};
 
 use crate::random::Random;
+use crate::simulated;
 
 /// Below Linux's default ephemeral range (32768 and up), and above the ports of common services.
 const FIRST: u64 = 15_000;
@@ -15,6 +17,10 @@ const COUNT: u64 = 17_000;
 /// A port without a listener, reserved for this process until it ends.
 pub fn free() -> u16 {
     static HELD: Mutex<Vec<File>> = Mutex::new(Vec::new());
+    static SIMULATED: AtomicU16 = AtomicU16::new(FIRST as u16);
+    if simulated::current().is_some() {
+        return SIMULATED.fetch_add(1, Ordering::Relaxed);
+    }
     let directory = env::temp_dir().join("replisome-ports");
     fs::create_dir_all(&directory).expect("create the directory of port locks");
     let mut held = HELD.lock().expect("port locks");

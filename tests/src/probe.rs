@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::process::Replisome;
-use crate::{ports, wait};
+use crate::{ports, simulated, wait};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,9 +36,15 @@ impl Probe {
 
     /// The status and the body of the response; `None` without a response.
     pub fn get(&self, path: &str) -> Option<(u16, String)> {
-        let response = test_http::Request::new("GET", &self.address, path).timeout(RESPONSE_TIMEOUT).send()?;
-        wait::observe(format_args!("GET {path}: {} {}", response.status, response.body));
-        Some((response.status, response.body))
+        let (status, body) = match simulated::current() {
+            Some(simulation) => simulation.http_get(&self.address, path)?,
+            None => {
+                let response = test_http::Request::new("GET", &self.address, path).timeout(RESPONSE_TIMEOUT).send()?;
+                (response.status, response.body)
+            }
+        };
+        wait::observe(format_args!("GET {path}: {status} {body}"));
+        Some((status, body))
     }
 
     /// Waits until every partition has its claim.

@@ -10,7 +10,11 @@ use std::{env, fs};
 
 use crate::child::{self, Child, Exit, Signal};
 use crate::scratch::{self, Scratch};
+use crate::simulated::{self, Process};
 use crate::wait;
+
+const KILL_DEADLINE: Duration = Duration::from_secs(60);
+const NOT_MEASURED: &str = "a simulated process has no process id, and no memory or CPU time of its own";
 
 /// Whether `REPLISOME_FULL=1` requests the long versions of the tests.
 pub fn is_full() -> bool {
@@ -20,13 +24,20 @@ pub fn is_full() -> bool {
 /// A `replisome` process; killed when dropped.
 #[derive(Debug)]
 pub struct Replisome {
-    child: Child,
-    scratch: Scratch,
+    process: Running,
     _files: Option<Arc<Scratch>>,
+}
+
+#[derive(Debug)]
+enum Running {
+    /// With the directory of its output.
+    Real(Child, Scratch),
+    Simulated(Box<dyn Process>),
 }
 
 /// The path of the binary: `$REPLISOME_BIN`, or next to the test binaries.
 pub fn binary() -> PathBuf {
+    simulated::refuse("this way to start the binary");
     let given = env::var_os("REPLISOME_BIN").filter(|path| !path.is_empty()).map(PathBuf::from);
     let path = given.unwrap_or_else(|| {
         let own = env::current_exe().expect("the path of this binary");
@@ -58,7 +69,11 @@ impl Replisome {
         args: impl IntoIterator<Item = S>,
         environment: &[(&str, &str)],
     ) -> Self {
-        Self::start_binary(&binary(), name, args, environment)
+        let Some(simulation) = simulated::current() else {
+            return Self::start_binary(&binary(), name, args, environment);
+        };
+        let args = args.into_iter().map(|word| word.as_ref().to_string_lossy().into_owned());
+        Self { process: Running::Simulated(simulation.start_process(args.collect(), environment)), _files: None }
     }
 
     /// Like `start_as`, with another binary, such as that of an earlier release.
@@ -73,7 +88,7 @@ impl Replisome {
         command.args(args).envs(environment.iter().copied()).current_dir(scratch.path()).stdin(Stdio::null());
         command.stdout(scratch.log("stdout.log")).stderr(scratch.log("stderr.log"));
         let child = child::spawn(command).expect("start replisome");
-        Self { child, scratch, _files: None }
+        Self { process: Running::Real(child, scratch), _files: None }
     }
 
     /// Keeps the directory with its input files until the process is dropped.
@@ -85,12 +100,18 @@ impl Replisome {
 
     /// The content of stdout so far.
     pub fn stdout(&self) -> String {
-        self.read("stdout.log")
+        match &self.process {
+            Running::Real(_, scratch) => read(scratch, "stdout.log"),
+            Running::Simulated(process) => process.stdout(),
+        }
     }
 
     /// The content of stderr so far.
     pub fn stderr(&self) -> String {
-        self.read("stderr.log")
+        match &self.process {
+            Running::Real(_, scratch) => read(scratch, "stderr.log"),
+            Running::Simulated(process) => process.stderr(),
+        }
     }
 
     /// Waits until the process ends by itself.
@@ -99,7 +120,7 @@ impl Replisome {
     /// If the process still runs after `deadline`; the message contains the end of its output.
     #[track_caller]
     pub fn wait(&mut self, deadline: Duration) -> Exit {
-        let exit = self.child.wait(deadline);
+        let exit = self.wait_or_none(deadline);
         exit.unwrap_or_else(|| panic!("replisome still runs after {deadline:?}\n{}", self.tail()))
     }
 
@@ -135,47 +156,65 @@ impl Replisome {
 
     /// Sends SIGKILL.
     pub fn kill(&mut self) -> Exit {
-        self.child.kill()
+        self.signal(Signal::Kill);
+        self.wait(KILL_DEADLINE)
     }
 
     /// Sends a signal.
     pub fn signal(&mut self, signal: Signal) {
-        self.child.signal(signal);
+        match &mut self.process {
+            Running::Real(child, _) => child.signal(signal),
+            Running::Simulated(process) => process.signal(signal),
+        }
     }
 
     /// The exit status, if the process has ended.
     pub fn try_wait(&mut self) -> Option<Exit> {
-        self.child.try_wait()
+        self.wait_or_none(Duration::ZERO)
+    }
+
+    /// The exit status, if the process ends within this time.
+    pub fn wait_or_none(&mut self, deadline: Duration) -> Option<Exit> {
+        match &mut self.process {
+            Running::Real(child, _) => child.wait(deadline),
+            Running::Simulated(process) => process.wait(deadline),
+        }
     }
 
     /// The process id.
     pub fn pid(&self) -> u32 {
-        self.child.pid()
+        self.child().pid()
     }
 
     /// User and system time so far.
     pub fn cpu(&self) -> Duration {
-        self.child.cpu()
+        self.child().cpu()
     }
 
     /// Peak resident memory so far, in bytes.
     pub fn rss_peak_bytes(&mut self) -> u64 {
-        self.child.rss_peak_bytes()
+        let Running::Real(child, _) = &mut self.process else { panic!("{NOT_MEASURED}") };
+        child.rss_peak_bytes()
     }
 
     /// The resident pages of the running program and of its libraries, in bytes.
     pub fn rss_file_bytes(&self) -> u64 {
-        self.child.rss_file_bytes()
+        self.child().rss_file_bytes()
     }
 
     /// The end of its output, for failure messages.
     pub fn tail(&self) -> String {
-        let end = |name| scratch::tail(&self.scratch.path().join(name), 30);
-        format!("--- stdout\n{}\n--- stderr\n{}", end("stdout.log"), end("stderr.log"))
+        let end = |text: String| scratch::last_lines(&text, 30);
+        format!("--- stdout\n{}\n--- stderr\n{}", end(self.stdout()), end(self.stderr()))
     }
 
-    fn read(&self, name: &str) -> String {
-        let bytes = fs::read(self.scratch.path().join(name)).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
+    fn child(&self) -> &Child {
+        let Running::Real(child, _) = &self.process else { panic!("{NOT_MEASURED}") };
+        child
     }
+}
+
+fn read(scratch: &Scratch, name: &str) -> String {
+    let bytes = fs::read(scratch.path().join(name)).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
 }

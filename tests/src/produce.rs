@@ -1,18 +1,15 @@
 //! Fills topics. Owns a producer that sends every field of a record unchanged, and transactions that commit, abort or
 //! stay open; never retries a refused record.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+mod librdkafka;
+
 use std::time::Duration;
 
-use rdkafka::client::ClientContext;
-use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
-use rdkafka::message::{DeliveryResult, Header, OwnedHeaders};
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext};
+use rdkafka::error::KafkaResult;
 
-use crate::admin::{self, Admin, CALL_DEADLINE};
-use crate::contents;
+use crate::admin::Admin;
 use crate::random::Random;
-use crate::wait;
+use crate::{contents, simulated, wait};
 
 /// A header's key, and its value, which may be null.
 pub type HeaderField = (String, Option<Vec<u8>>);
@@ -56,23 +53,27 @@ impl NewRecord {
 }
 
 /// A test producer: idempotent, with acks=all.
-pub struct Producer {
-    inner: BaseProducer<Failures>,
-}
+pub struct Producer(Box<dyn Produce>);
 
-#[derive(Default)]
-struct Failures(AtomicU64);
+/// The calls of a real or a simulated producer.
+pub trait Produce: Send + Sync {
+    /// Queues one record; waits while the queue is full.
+    fn send(&self, topic: &str, record: &NewRecord) -> KafkaResult<()>;
 
-impl ClientContext for Failures {}
+    /// Waits for the responses to all sent records. Fails if the broker has refused one.
+    fn flush(&self) -> KafkaResult<()>;
 
-impl ProducerContext for Failures {
-    type DeliveryOpaque = ();
+    /// Like `flush`, without its pause, and without a look at the responses.
+    fn await_responses(&self);
 
-    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
-        if result.is_err() {
-            self.0.fetch_add(1, Ordering::Relaxed);
-        }
-    }
+    fn init_transactions(&self) -> KafkaResult<()>;
+
+    fn begin_transaction(&self) -> KafkaResult<()>;
+
+    /// Adds the offset of a group without members to the open transaction.
+    fn send_offset(&self, group: &str, topic: &str, partition: i32, offset: i64) -> KafkaResult<()>;
+
+    fn end_transaction(&self, commits: bool) -> KafkaResult<()>;
 }
 
 impl Producer {
@@ -83,45 +84,24 @@ impl Producer {
 
     /// A producer with additional properties, such as `("compression.codec", "zstd")` or `("linger.ms", "0")`.
     pub fn with(bootstrap: &str, properties: &[(&str, &str)]) -> Self {
-        let mut config = admin::client_config(bootstrap);
-        config.set("enable.idempotence", "true").set("message.max.bytes", "20000000");
-        properties.iter().for_each(|(key, value)| {
-            config.set(*key, *value);
-        });
-        Self { inner: config.create_with_context(Failures::default()).expect("create a producer") }
+        let properties = [&[("enable.idempotence", "true"), ("message.max.bytes", "20000000")], properties].concat();
+        Self(match simulated::current() {
+            Some(simulation) => simulation.producer(bootstrap, &properties),
+            None => Box::new(librdkafka::RealProducer::new(bootstrap, &properties)),
+        })
     }
 
     /// A transactional producer after its initialisation, which fences earlier producers with this id.
     pub fn transactional(bootstrap: &str, transactional_id: &str) -> Self {
         let timeout = ("transaction.timeout.ms", "600000");
         let producer = Self::with(bootstrap, &[("transactional.id", transactional_id), timeout]);
-        producer.inner.init_transactions(CALL_DEADLINE).expect("initialise transactions");
+        producer.0.init_transactions().expect("initialise transactions");
         producer
     }
 
     /// Queues one record; waits while the queue is full.
     pub fn send(&self, topic: &str, record: &NewRecord) {
-        self.try_send(topic, record).unwrap_or_else(|error| panic!("produce to {topic}: {error}"));
-    }
-
-    fn try_send(&self, topic: &str, record: &NewRecord) -> KafkaResult<()> {
-        let headers = record
-            .headers
-            .iter()
-            .fold(OwnedHeaders::new(), |headers, (key, value)| headers.insert(Header { key, value: value.as_deref() }));
-        let mut message = BaseRecord::<[u8], [u8]>::to(topic).partition(record.partition);
-        message.timestamp = record.timestamp;
-        message.key = record.key.as_deref();
-        message.payload = record.value.as_deref();
-        message.headers = (!record.headers.is_empty()).then_some(headers);
-        while let Err((error, unsent)) = self.inner.send(message) {
-            if !matches!(error, KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull)) {
-                return Err(error);
-            }
-            self.inner.poll(Duration::from_millis(10));
-            message = unsent;
-        }
-        Ok(())
+        self.0.send(topic, record).unwrap_or_else(|error| panic!("produce to {topic}: {error}"));
     }
 
     /// Sends all records, and waits until the broker has stored them.
@@ -135,69 +115,63 @@ impl Producer {
     /// # Panics
     /// If the broker refused a record.
     pub fn flush(&self) {
-        self.inner.flush(CALL_DEADLINE).expect("flush the producer");
-        let refused = self.inner.context().0.swap(0, Ordering::Relaxed);
-        assert_eq!(refused, 0, "the broker refused records");
+        self.0.flush().expect("the broker stores all records");
     }
 
     /// Like [`Self::send_all`], for a cluster that can fail. After an error, it is unknown which records it has stored.
     pub fn try_send_all(&self, topic: &str, records: &[NewRecord]) -> KafkaResult<()> {
-        records.iter().try_for_each(|record| self.try_send(topic, record))?;
-        self.inner.flush(CALL_DEADLINE)?;
-        match self.inner.context().0.swap(0, Ordering::Relaxed) {
-            0 => Ok(()),
-            _ => Err(KafkaError::MessageProduction(RDKafkaErrorCode::Fail)),
-        }
+        records.iter().try_for_each(|record| self.0.send(topic, record))?;
+        self.0.flush()
     }
 
     /// Like [`Self::transactional`], for a cluster that can fail.
     pub fn try_transactional(bootstrap: &str, transactional_id: &str, codec: &str) -> KafkaResult<Self> {
         let producer = Self::with(bootstrap, &[("transactional.id", transactional_id), ("compression.codec", codec)]);
-        producer.inner.init_transactions(CALL_DEADLINE).map(|()| producer)
+        producer.0.init_transactions().map(|()| producer)
     }
 
     /// Writes one transaction, and commits or aborts it. After an error, its outcome is unknown and this producer is useless.
     pub fn try_transaction(&self, topic: &str, records: &[NewRecord], commits: bool) -> KafkaResult<()> {
-        self.inner.begin_transaction()?;
+        self.0.begin_transaction()?;
         self.try_send_all(topic, records)?;
-        match commits {
-            true => self.inner.commit_transaction(CALL_DEADLINE),
-            false => self.inner.abort_transaction(CALL_DEADLINE),
-        }
+        self.0.end_transaction(commits)
     }
 
     /// Begins a transaction. To leave it open, flush and keep this producer, or drop it: a drop does not abort.
     pub fn begin(&self) {
-        self.inner.begin_transaction().expect("begin a transaction");
+        self.0.begin_transaction().expect("begin a transaction");
+    }
+
+    /// Adds the offset of a group without members to the open transaction.
+    pub fn send_offset(&self, group: &str, topic: &str, partition: i32, offset: i64) {
+        self.0.send_offset(group, topic, partition, offset).expect("add the offset to the transaction");
     }
 
     /// Commits the transaction.
     pub fn commit(&self) {
         self.flush();
-        self.inner.commit_transaction(CALL_DEADLINE).expect("commit the transaction");
+        self.0.end_transaction(true).expect("commit the transaction");
     }
 
     /// Like [`Self::commit`], for a long series of transactions. The other methods flush, and the crate rdkafka then
     /// waits 100 ms if a record is in flight. That wait paces the loads of the tests, and lets faults hit open
     /// transactions.
     pub fn commit_promptly(&self) {
-        wait::until_true("the records are acknowledged", CALL_DEADLINE, || {
-            self.inner.poll(Duration::from_millis(1));
-            self.inner.in_flight_count() == 0
-        });
+        self.0.await_responses();
         self.commit();
     }
 
     /// Aborts the transaction after the broker has stored its records.
     pub fn abort(&self) {
         self.flush();
-        self.inner.abort_transaction(CALL_DEADLINE).expect("abort the transaction");
+        self.0.end_transaction(false).expect("abort the transaction");
     }
 }
 
 /// Creates a compacted topic with offset gaps. It writes each of `keys` keys `rounds` times; compaction removes the
 /// earlier values from all segments but the newest.
 pub fn compacted_topic(bootstrap: &str, topic: &str, partitions: i32, keys: usize, rounds: usize) {
+    simulated::refuse("compaction");
     let eager = [("min.cleanable.dirty.ratio", "0.001"), ("segment.ms", "100"), ("max.compaction.lag.ms", "100")];
     let configs = [&[("cleanup.policy", "compact"), ("min.compaction.lag.ms", "0")], &eager[..]].concat();
     Admin::new(bootstrap).create_topic(topic, partitions, &configs);

@@ -26,7 +26,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
 
-use crate::{sockets, wait};
+use crate::{ports, simulated, sockets, wait};
 use by_type::ByType;
 pub use by_type::{ClientName, TypeTraffic};
 pub use chains::ChainedRequest;
@@ -101,6 +101,11 @@ struct Asked {
 
 impl Proxy {
     pub fn to(broker: &str) -> Self {
+        if let Some(simulation) = simulated::current() {
+            let bootstrap = format!("{HOST}:{}", ports::free());
+            simulation.start_proxy(&bootstrap, broker);
+            return Self { bootstrap, rules: Arc::new(Rules { ports: (0, 0), changing: Mutex::default() }) };
+        }
         let listener = TcpListener::bind((HOST, 0)).expect("a port");
         let own = listener.local_addr().expect("bound");
         let port = broker.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("an address with a port");
@@ -213,12 +218,18 @@ impl Proxy {
 
     /// Whether each request ends its connection, as if the broker were lost.
     pub fn set_down(&self, is_down: bool) {
-        self.rules.lock().is_down = is_down;
+        match simulated::current() {
+            Some(simulation) => simulation.set_down(&self.bootstrap, is_down),
+            None => self.rules.lock().is_down = is_down,
+        }
     }
 
     /// Whether Produce requests wait. They arrive afterwards, even if their client has ended.
     pub fn hold_writes(&self, holds: bool) {
-        self.rules.lock().holds_writes = holds;
+        match simulated::current() {
+            Some(simulation) => simulation.hold_writes(&self.bootstrap, holds),
+            None => self.rules.lock().holds_writes = holds,
+        }
     }
 
     /// Delays each direction by half of this time. Requests that are sent together stay together.
@@ -229,6 +240,7 @@ impl Proxy {
 
 impl Rules {
     fn lock(&self) -> MutexGuard<'_, Changing> {
+        simulated::refuse("this rule of a proxy");
         self.changing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -35,7 +35,7 @@ mod real;
 pub use apicurio::Apicurio;
 pub use applications::Decoded;
 pub use client::Client;
-pub use fake::{FakeRegistry, Fault, Variant};
+pub use fake::{FakeRegistry, Fault, Variant, exchange_in_memory};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 

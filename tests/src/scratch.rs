@@ -56,6 +56,11 @@ impl Scratch {
         let opened = fs::OpenOptions::new().create(true).append(true).open(&path);
         opened.unwrap_or_else(|error| panic!("open {}: {error}", path.display()))
     }
+
+    /// Copies its `*.log` files to `tests/logs/` now.
+    pub fn keep_logs(&self) {
+        keep_logs(&self.path);
+    }
 }
 
 impl Drop for Scratch {
@@ -72,8 +77,10 @@ pub fn keep_all_logs() {
 
 /// The last `lines` lines of a text file, for failure messages.
 pub fn tail(path: &Path, lines: usize) -> String {
-    let text = fs::read(path).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
+    last_lines(&String::from_utf8_lossy(&fs::read(path).unwrap_or_default()), lines)
+}
+
+pub(crate) fn last_lines(text: &str, lines: usize) -> String {
     let all: Vec<&str> = text.lines().collect();
     all[all.len().saturating_sub(lines)..].join("\n")
 }

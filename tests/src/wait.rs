@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
+use crate::simulated;
+
 /// The shortest pause between two checks of a condition: short compared with the measured times.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(300);
@@ -58,6 +60,9 @@ pub fn until_or_none<T>(deadline: Duration, mut look: impl FnMut() -> Option<T>)
         if started.elapsed() >= deadline {
             return None;
         }
-        std::thread::sleep((checked.elapsed() * PAUSE_PER_CHECK).clamp(PAUSE_MIN, PAUSE_MAX));
+        // A check takes no simulated time, so there the pause grows with the whole wait.
+        let is_simulated = simulated::current().is_some();
+        let pause = if is_simulated { started.elapsed() } else { checked.elapsed() * PAUSE_PER_CHECK };
+        std::thread::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }

@@ -114,6 +114,7 @@ const GRPC_PLACES: &[&str] = &[
     "cli/src/commands/",
     "tests/src/fleet/wire/",
     "tests/scale/src/operator.rs",
+    "tests/scenario/src/network.rs",
     "tests/sim/src/hosts/",
     "tests/sim/src/wire.rs",
 ];
@@ -122,6 +123,7 @@ const UNSAFE_PLACES: &[&str] = &[
     "kafka/net/src/auth/kerberos/gssapi.rs",
     "kafka/net/src/auth/tls/common_name.rs",
     "kafka/net/src/auth/tls/pkcs12.rs",
+    "tests/scenario/src/libc.rs",
     "tests/src/child.rs",
     "tests/src/network/tun.rs",
     "common/src/allocator.rs",

@@ -11,8 +11,10 @@ use std::{fmt, path, thread};
 
 use serde_json::Value;
 
+use crate::child::{self, Exit};
+use crate::process::{self, Replisome};
 use crate::scratch::Scratch;
-use crate::{child, process, wait};
+use crate::{simulated, wait};
 
 /// Longer than any `--timeout` of the tests, so a command always ends by itself.
 const END_DEADLINE: Duration = Duration::from_secs(60);
@@ -51,7 +53,13 @@ pub struct Unfinished {
 
 impl Cli<'_> {
     pub fn run(&self, args: &[&str]) -> Result<Output, Unfinished> {
-        self.watch(args, |_| {})
+        if simulated::current().is_none() {
+            return self.watch(args, |_| {});
+        }
+        let started = Instant::now();
+        let mut command = Replisome::start_with(args, self.environment);
+        let exit = command.wait_or_none(self.limit);
+        outcome(args, started, exit, command.stdout(), command.stderr())
     }
 
     /// Like [`Self::run`], and passes on each line of stderr as it appears.
@@ -75,19 +83,24 @@ impl Cli<'_> {
             stderr += &line;
         }
         let exit = process.wait(time_left());
-        let code = exit.and_then(|exit| exit.code);
-        let output = Output {
-            command: args.join(" "),
-            code: code.unwrap_or(-1),
-            took: started.elapsed(),
-            stdout: String::from_utf8_lossy(&fs::read(stdout).expect("read the output")).into_owned(),
-            stderr,
-        };
-        wait::observe(&output);
-        match code {
-            Some(_) => Ok(output),
-            None => Err(Unfinished { signal: exit.and_then(|exit| exit.signal), output }),
-        }
+        let stdout = String::from_utf8_lossy(&fs::read(stdout).expect("read the output")).into_owned();
+        outcome(args, started, exit, stdout, stderr)
+    }
+}
+
+fn outcome(
+    args: &[&str],
+    started: Instant,
+    exit: Option<Exit>,
+    stdout: String,
+    stderr: String,
+) -> Result<Output, Unfinished> {
+    let code = exit.and_then(|exit| exit.code);
+    let output = Output { command: args.join(" "), code: code.unwrap_or(-1), took: started.elapsed(), stdout, stderr };
+    wait::observe(&output);
+    match code {
+        Some(_) => Ok(output),
+        None => Err(Unfinished { signal: exit.and_then(|exit| exit.signal), output }),
     }
 }
 

@@ -8,7 +8,7 @@ use std::{fs, io};
 use super::TIMEOUT;
 use crate::child::{Exit, Signal};
 use crate::probe::Probe;
-use crate::process::{Replisome, binary};
+use crate::process::Replisome;
 use crate::scratch::Scratch;
 use crate::{ports, wait};
 
@@ -125,8 +125,11 @@ impl Node {
         let config = self.config();
         let environment: Vec<(&str, &str)> =
             self.environment.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-        let (binary, arguments) = (self.binary.clone().unwrap_or_else(binary), [self.noun, "run", "--config", &config]);
-        self.process = Some(Replisome::start_binary(&binary, &self.name, arguments, &environment));
+        let arguments = [self.noun, "run", "--config", &config];
+        self.process = Some(match &self.binary {
+            Some(binary) => Replisome::start_binary(binary, &self.name, arguments, &environment),
+            None => Replisome::start_as(&self.name, arguments, &environment),
+        });
     }
 
     /// The process of the node.

@@ -51,6 +51,7 @@ struct Carried {
 impl Relay {
     /// A relay to `address`. Its threads end with the test process.
     pub fn to(address: &str) -> Self {
+        crate::simulated::refuse("a relay");
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let own = listener.local_addr().expect("bound").to_string();
         let (way, target) = (Arc::new(Way::default()), address.to_owned());

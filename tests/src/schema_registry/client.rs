@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
+use super::exchange_in_memory;
 use super::{CONTENT_TYPE, avro};
+use crate::simulated;
 
 /// A registry without TLS and authentication.
 #[derive(Clone, Debug)]
@@ -113,8 +115,11 @@ impl Client {
     /// Returns the status and the body, which is null unless it is JSON. A null `body` is not sent.
     pub fn send(&self, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        let response = self.send_text(method, path, &body)?;
-        Some((response.status, response.body.parse().unwrap_or_default()))
+        let (status, body) = match simulated::current() {
+            Some(_) => exchange_in_memory(&self.address, method, path, body.as_bytes())?,
+            None => self.send_text(method, path, &body).map(|response| (response.status, response.body))?,
+        };
+        Some((status, body.parse().unwrap_or_default()))
     }
 
     pub(super) fn send_text(&self, method: &str, path: &str, body: &str) -> Option<test_http::Response> {

@@ -36,6 +36,7 @@ use crate::certificates::Certificate;
 use error::Error;
 use follower::Follower;
 use rate_limit::RateLimit;
+pub use server::exchange_in_memory;
 use server::{Request, Response};
 use store::Store;
 pub use variant::Variant;

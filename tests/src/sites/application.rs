@@ -6,18 +6,15 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{mem, thread};
 
-use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
-use rdkafka::message::Message;
-use rdkafka::{Offset, TopicPartitionList};
-
 use super::records::{Difference, new_ids, records};
 use super::{Side, Sites};
+use crate::consumer::{self, Consume};
 use crate::fleet::TIMEOUT;
 use crate::jars::Jars;
 use crate::java::Program;
 use crate::produce::Producer;
 use crate::threads::Threads;
-use crate::{admin, wait};
+use crate::wait;
 
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
 const RECORDS_PER_SEND: usize = 6;
@@ -92,15 +89,9 @@ impl Sites {
     /// Returns when the member has its partitions. Its client id is `GROUP-client`.
     #[track_caller]
     pub fn start_member(&self, side: Side, group: &str, topic: &str) -> Application {
-        let mut config = admin::client_config(self.bootstrap(side));
-        config.set("group.id", group).set("client.id", format!("{group}-client"));
-        config.set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
-        config.set("isolation.level", "read_committed");
-        let consumer: BaseConsumer = config.create().expect("create a consumer");
-        let topic = self.topic_at(side, topic);
-        let member = Application::spawn(format!("member of {group} at {side}"), move |shared, goes_on| {
-            consume(&consumer, &topic, shared, goes_on)
-        });
+        let name = format!("member of {group} at {side}");
+        let mut consumer = consumer::subscribe(self.bootstrap(side), group, &self.topic_at(side, topic));
+        let member = Application::spawn(name, move |shared, goes_on| consume(&mut *consumer, shared, goes_on));
         member.wait_until("has joined", || member.shared.has_joined.load(Ordering::Relaxed));
         member
     }
@@ -196,25 +187,19 @@ impl Client {
     }
 }
 
-/// Commits by hand, because a consumer that closes can store the offsets of records that it has not returned.
-fn consume(consumer: &BaseConsumer, topic: &str, shared: &Shared, goes_on: &dyn Fn() -> bool) {
-    consumer.subscribe(&[topic]).expect("subscribe");
+fn consume(consumer: &mut dyn Consume, shared: &Shared, goes_on: &dyn Fn() -> bool) {
     while goes_on() {
         let started = Instant::now();
         let mut positions = BTreeMap::new();
         while started.elapsed() < COMMIT_INTERVAL && goes_on() {
-            if let Some(Ok(message)) = consumer.poll(POLL_TIMEOUT) {
-                positions.insert(message.partition(), message.offset() + 1);
-                shared.progress().add([String::from_utf8_lossy(message.payload().unwrap_or_default()).into_owned()]);
+            if let Some(record) = consumer.poll(POLL_TIMEOUT) {
+                positions.insert(record.partition, record.offset + 1);
+                shared.progress().add([String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned()]);
             }
         }
-        let mut offsets = TopicPartitionList::new();
-        for (partition, offset) in positions {
-            offsets.add_partition_offset(topic, partition, Offset::Offset(offset)).expect("a valid offset");
+        if !positions.is_empty() {
+            consumer.commit(&positions);
         }
-        if offsets.count() > 0 {
-            consumer.commit(&offsets, CommitMode::Sync).expect("commit offsets");
-        }
-        shared.has_joined.store(consumer.assignment().is_ok_and(|assigned| assigned.count() > 0), Ordering::Relaxed);
+        shared.has_joined.store(consumer.has_partitions(), Ordering::Relaxed);
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Side, Sites, wait_for_value};
 use crate::fleet::{Output, TIMEOUT, problems_of, words};
-use crate::wait;
+use crate::{threads, wait};
 
 impl Sites {
     #[track_caller]
@@ -91,7 +91,7 @@ impl Drop for Sites {
         eprintln!("{}", fleet.tail());
         for command in [&["assignment", "list"][..], &["group", "list"], &["status"]] {
             // A second panic on this thread would abort all tests.
-            if let Ok(output) = thread::scope(|scope| scope.spawn(|| fleet.cli(command)).join()) {
+            if let Ok(output) = threads::scope(|scope| scope.spawn(|| fleet.cli(command)).join()) {
                 eprintln!("{output}");
             }
         }

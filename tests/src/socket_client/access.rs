@@ -10,6 +10,7 @@ use openssl::hash::MessageDigest;
 use openssl::pkcs5::pbkdf2_hmac;
 
 use super::{SocketClient, first_error, text};
+use crate::simulated;
 
 const SCRAM_SHA_256: i8 = 1;
 /// The fewest that Kafka accepts.
@@ -43,6 +44,17 @@ pub enum Operation {
     AlterConfigs = 11,
 }
 
+/// An ACL for all hosts, with the codes of Kafka's `ResourceType` and `AclOperation`.
+#[derive(Clone, Debug)]
+pub struct AclEntry {
+    pub resource: i8,
+    pub name: String,
+    pub is_prefix: bool,
+    pub principal: String,
+    pub operation: i8,
+    pub allows: bool,
+}
+
 impl SocketClient {
     /// For the mechanism SCRAM-SHA-256.
     pub fn create_user(&self, user: &str, password: &str) {
@@ -71,42 +83,68 @@ impl SocketClient {
 
     /// The ACLs whose names begin with this prefix, such as `deny User:shop Write orders`, as this broker knows them.
     pub fn topic_acls(&self, prefix: &str) -> BTreeSet<String> {
+        let acls =
+            simulated::current().map_or_else(|| self.describe_acls(), |simulation| simulation.acls(&self.address));
+        let line = |AclEntry { name, is_prefix, principal, operation, allows, .. }: AclEntry| {
+            let verb = if allows { "allow" } else { "deny" };
+            let named = [Operation::Read, Operation::Write].into_iter().find(|known| *known as i8 == operation);
+            let operation = named.map_or_else(|| operation.to_string(), |known| format!("{known:?}"));
+            format!("{verb} {principal} {operation} {name}{}", if is_prefix { "*" } else { "" })
+        };
+        acls.into_iter()
+            .filter(|acl| acl.resource == Resource::Topic as i8 && acl.name.starts_with(prefix))
+            .map(line)
+            .collect()
+    }
+
+    fn describe_acls(&self) -> Vec<AclEntry> {
         let request = DescribeAclsRequest::default()
-            .with_resource_type_filter(Resource::Topic as i8)
+            .with_resource_type_filter(ANY)
             .with_resource_name_filter(None)
             .with_pattern_type_filter(ANY)
             .with_principal_filter(None)
             .with_host_filter(None)
             .with_operation(ANY)
             .with_permission_type(ANY);
-        let resources = self.call(2, &request, |response| response.error_code).resources;
-        let mut lines = BTreeSet::new();
-        for resource in resources.iter().filter(|resource| resource.resource_name.starts_with(prefix)) {
-            let name = &resource.resource_name;
-            let suffix = if resource.pattern_type == PREFIXED { "*" } else { "" };
-            for acl in &resource.acls {
-                let verb = if acl.permission_type == ALLOW { "allow" } else { "deny" };
-                let named = [Operation::Read, Operation::Write].into_iter().find(|known| *known as i8 == acl.operation);
-                let operation = named.map_or_else(|| acl.operation.to_string(), |known| format!("{known:?}"));
-                lines.insert(format!("{verb} {} {operation} {name}{suffix}", acl.principal));
-            }
+        let mut entries = Vec::new();
+        for resource in self.call(2, &request, |response| response.error_code).resources {
+            entries.extend(resource.acls.iter().map(|acl| AclEntry {
+                resource: resource.resource_type,
+                name: resource.resource_name.to_string(),
+                is_prefix: resource.pattern_type == PREFIXED,
+                principal: acl.principal.to_string(),
+                operation: acl.operation,
+                allows: acl.permission_type == ALLOW,
+            }));
         }
-        lines
+        entries
     }
 
     fn add_acls(&self, permission: i8, user: &str, operations: &[Operation], resource: Resource, names: &[&str]) {
-        let mut creations = Vec::new();
-        for name in names {
-            let acl = AclCreation::default()
-                .with_resource_type(resource as i8)
-                .with_resource_name(text(name.trim_end_matches('*')))
-                .with_resource_pattern_type(if name.ends_with('*') { PREFIXED } else { LITERAL })
-                .with_principal(text(&format!("User:{user}")))
-                .with_host(text("*"))
-                .with_permission_type(permission);
-            creations.extend(operations.iter().map(|operation| acl.clone().with_operation(*operation as i8)));
+        let entry = |name: &str, operation: Operation| AclEntry {
+            resource: resource as i8,
+            name: name.trim_end_matches('*').to_owned(),
+            is_prefix: name.ends_with('*'),
+            principal: format!("User:{user}"),
+            operation: operation as i8,
+            allows: permission == ALLOW,
+        };
+        let entries =
+            Vec::from_iter(names.iter().flat_map(|name| operations.iter().map(|operation| entry(name, *operation))));
+        if let Some(simulation) = simulated::current() {
+            return simulation.add_acls(&self.address, &entries);
         }
-        let request = CreateAclsRequest::default().with_creations(creations);
+        let creation = |entry: &AclEntry| {
+            AclCreation::default()
+                .with_resource_type(entry.resource)
+                .with_resource_name(text(&entry.name))
+                .with_resource_pattern_type(if entry.is_prefix { PREFIXED } else { LITERAL })
+                .with_principal(text(&entry.principal))
+                .with_host(text("*"))
+                .with_operation(entry.operation)
+                .with_permission_type(permission)
+        };
+        let request = CreateAclsRequest::default().with_creations(entries.iter().map(creation).collect());
         self.call(2, &request, |response| first_error(response.results.iter().map(|result| result.error_code)));
     }
 }

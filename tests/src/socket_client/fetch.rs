@@ -10,7 +10,7 @@ use kafka_protocol::records::{NO_TIMESTAMP, RecordBatchDecoder, TimestampType};
 
 use super::{EARLIEST, LATEST, Offsets, SocketClient, text};
 use crate::contents::Record;
-use crate::wait;
+use crate::{simulated, wait};
 
 const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
@@ -38,6 +38,9 @@ impl SocketClient {
     }
 
     fn read_of(&self, topic: &str, is_wanted: fn(i64) -> bool) -> Vec<Record> {
+        if let Some(simulation) = simulated::current() {
+            return simulation.read(&self.address, topic, is_wanted);
+        }
         let mut log = Vec::new();
         for (partition, end) in self.end_offsets(topic) {
             log.extend(wait::until("a partition is read", self.timeout, || {

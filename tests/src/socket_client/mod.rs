@@ -21,11 +21,11 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FindCoordinatorRequest, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
-pub use access::{Operation, Resource};
+pub use access::{AclEntry, Operation, Resource};
 pub use groups::Member;
 pub use produce::{Appended, Batch, TransactionalProducer};
 
-use crate::wait;
+use crate::{simulated, wait};
 
 /// Enough to create thousands of partitions on a busy machine.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -39,7 +39,9 @@ pub type PerPartition<T> = BTreeMap<(String, i32), T>;
 pub type Offsets = BTreeMap<i32, i64>;
 
 pub struct SocketClient {
-    socket: TcpStream,
+    address: String,
+    /// `None` in simulated time, where it can only read records and use ACLs.
+    socket: Option<TcpStream>,
     timeout: Duration,
     retry_backoff: Duration,
 }
@@ -52,10 +54,14 @@ impl SocketClient {
 
     /// The timeout applies to each request with its retries. The backoff adds to the pauses of [`wait::until`].
     pub fn connect_with(address: &str, timeout: Duration, retry_backoff: Duration) -> Self {
+        let mut client = Self { address: address.to_owned(), socket: None, timeout, retry_backoff };
+        if simulated::current().is_some() {
+            return client;
+        }
         let socket = TcpStream::connect(address).expect("connect to the broker");
         socket.set_read_timeout(Some(timeout)).expect("set a timeout");
         socket.set_nodelay(true).expect("set TCP_NODELAY");
-        let client = Self { socket, timeout, retry_backoff };
+        client.socket = Some(socket);
         for key_type in [0, 1] {
             let request = FindCoordinatorRequest::default().with_key(text("any")).with_key_type(key_type);
             client.call(2, &request, |response| response.error_code);
@@ -77,7 +83,8 @@ impl SocketClient {
 
     /// Sends one request, and waits for its response.
     fn send<R: Request>(&self, version: i16, request: &R) -> R::Response {
-        let mut socket = &self.socket;
+        simulated::refuse(type_name::<R>());
+        let mut socket = self.socket.as_ref().expect("it is connected");
         let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
         let mut message = Vec::new();
         header.encode(&mut message, R::header_version(version)).expect("encode a header");

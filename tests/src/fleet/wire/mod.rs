@@ -6,18 +6,19 @@ mod operator;
 mod worker;
 
 use std::future::Future;
+use std::pin::pin;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use proto::v1;
 use tokio::runtime::Runtime;
 
+use crate::simulated;
+
 pub use leader::FakeLeader;
 pub use operator::Operator;
 pub use worker::{Attached, FakeWorker};
 
-/// The protocol version of these fakes.
-pub const PROTOCOL: u32 = 5;
 /// Longest time to connect to a local address.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(2);
 
@@ -60,12 +61,19 @@ fn runtime() -> &'static Runtime {
 }
 
 fn block_on<F: Future>(future: F) -> F::Output {
-    runtime().block_on(future)
+    let Some(simulation) = simulated::current() else { return runtime().block_on(future) };
+    let mut output = None;
+    simulation.block_on(pin!(async { output = Some(future.await) }));
+    output.expect("the future has completed")
 }
 
 async fn connect(address: &str) -> Result<tonic::transport::Channel, tonic::Status> {
     let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"));
     let endpoint = endpoint.map_err(|error| tonic::Status::invalid_argument(error.to_string()))?;
-    let connected = endpoint.connect_timeout(CONNECT_DEADLINE).connect().await;
+    let endpoint = endpoint.connect_timeout(CONNECT_DEADLINE);
+    let connected = match simulated::current() {
+        Some(simulation) => proto::wire::connect(&simulation.wire(), &endpoint).await,
+        None => endpoint.connect().await,
+    };
     connected.map_err(|error| tonic::Status::unavailable(error.to_string()))
 }

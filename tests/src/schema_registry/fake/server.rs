@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
+use std::sync::Mutex;
 use std::thread;
 
 use openssl::error::ErrorStack;
@@ -12,6 +13,13 @@ use openssl::x509::X509;
 use serde_json::Value;
 
 use crate::certificates::Certificate;
+use crate::schema_registry::CONTENT_TYPE;
+use crate::{ports, simulated};
+
+type Handler = Box<dyn Fn(&Request) -> Response + Send>;
+
+/// The servers of a scenario in simulated time, by address.
+static IN_MEMORY: Mutex<BTreeMap<String, Handler>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -59,6 +67,11 @@ pub fn listen(
     certificate: Option<&Certificate>,
     handler: impl Fn(&Request) -> Response + Clone + Send + 'static,
 ) -> u16 {
+    if simulated::current().is_some() {
+        let port = ports::free();
+        IN_MEMORY.lock().expect("no panic with the lock").insert(format!("127.0.0.1:{port}"), Box::new(handler));
+        return port;
+    }
     let acceptor = certificate.map(|certificate| acceptor(certificate).expect("a valid certificate"));
     let listener = TcpListener::bind("127.0.0.1:0").expect("listen on a free port");
     let port = listener.local_addr().expect("a bound port").port();
@@ -74,6 +87,18 @@ pub fn listen(
         }
     });
     port
+}
+
+/// Sends a request to a server of a scenario in simulated time. Returns the status and the body, if it responds.
+pub fn exchange_in_memory(address: &str, method: &str, path: &str, body: &[u8]) -> Option<(u16, String)> {
+    let head =
+        format!("{method} {path} HTTP/1.1\r\nContent-Type: {CONTENT_TYPE}\r\nContent-Length: {}\r\n\r\n", body.len());
+    let request = read_request(&mut head.as_bytes().chain(body)).expect("a valid request");
+    match IN_MEMORY.lock().expect("no panic with the lock").get(address)?(&request) {
+        Response::Complete { status, body } => Some((status, body)),
+        Response::Close => None,
+        Response::TooManyRequests { .. } | Response::Endless => panic!("this response is not simulated"),
+    }
 }
 
 fn acceptor(certificate: &Certificate) -> Result<SslAcceptor, ErrorStack> {
