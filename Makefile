@@ -7,7 +7,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: demo install dist test test-dist test-faults test-long test-one chaos bugs fuzz deny bench bench-control check fix help
-.PHONY: playground doc release-check
+.PHONY: scenarios playground doc release-check
 
 # `make install` writes to its folder `bin`.
 PREFIX = $(HOME)/.cargo
@@ -44,7 +44,11 @@ test: ## run the unit tests, and each main job on real Kafka
 	@tools/setup.sh test
 	@tools/test.sh quick
 
-test-faults: ## run the fault tests on real Kafka, and short chaos
+scenarios: ## run whole fleets in simulated time; needs no Kafka
+	@tools/setup.sh build
+	@tools/test.sh scenarios
+
+test-faults: ## run the scenarios, the fault tests on real Kafka, and chaos
 	@tools/setup.sh test-faults
 	@tools/test.sh faults
 

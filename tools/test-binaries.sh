@@ -13,6 +13,9 @@ print_if_found() { # ARGUMENT PATHSPEC...
   for part in "${parts[@]}"; do
     pattern="^ *((pub[^ ]* )?mod|(async )?fn) [a-z0-9_]*$part"
     if [[ "batches records" == *"$part"* ]]; then pattern+='|with_both_engines!'; fi
+    if [[ "simulated_elections simulated_failed_requests kafka_in_ci kafka_before_release" == *"$part"* ]]; then
+      pattern+='|^#\[scenario'
+    fi
     git grep --untracked -qE "$pattern" -- "${@:2}" || return 0
   done
   echo "$1"

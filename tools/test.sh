@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: tools/test.sh quick|faults|long|release|tls BINARY|one NAME [REPEAT]
+# Usage: tools/test.sh quick|scenarios|faults|long|release|tls BINARY|one NAME [REPEAT]
 # Runs one tier of the tests, or the tests whose names contain NAME. docs/testing.md describes the tiers. `make` installs
 # the tools first. Each tier ends with the times of its sections.
 #
@@ -63,17 +63,24 @@ simulate_at_low_priority() {
   run --test seeds
 }
 
+# They only compute, so one for each core is enough.
+scenarios() {
+  build_section "build the scenarios" tools/cargo.sh test --no-run --test faults
+  section "scenarios in simulated time" run --test faults -- ::simulated --test-threads "$(nproc)"
+}
+
 # These cannot share the cores with other tests, so they run only among the timed tests of the long tier.
 only_timed=(distant_controllers_catch_up a_million_records_are_read)
 # The fault tier runs so many of the 300 generated migrations, and the long tier the others.
 short_migrations=20
 
 faults() {
-  local skipped=("${only_timed[@]/#/--skip=}" "${slow_variants[@]/#/--skip=}")
+  local skipped=(--skip=::simulated "${only_timed[@]/#/--skip=}" "${slow_variants[@]/#/--skip=}")
+  scenarios
   # An optimised binary leaves more of the cores to the brokers, and the limits on time apply to one.
   REPLISOME_BIN=$target/optimized/replisome
   build_section "optimised build" tools/optimized.sh tools/optimized-copy-path.toml
-  build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
+  build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}"
   build_section "build chaos" tools/cargo.sh build --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
   section "faults on real Kafka" run --test faults -- --skip=broker_outages:: --skip=three_brokers:: "${skipped[@]}"
@@ -144,7 +151,7 @@ long_with_limits_on_time() {
 
 long_on_shared_cores() {
   local faults_and_long="tests/tests/faults tests/tests/long"
-  section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 80m \
+  section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 90m \
     run_group other "$RUST_TEST_THREADS" quick faults
   section_reading "$faults_and_long" "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
   section_reading "$faults_and_long" "three brokers" within 60m run_group three_brokers "$threads_with_many_brokers" faults long
@@ -157,7 +164,7 @@ long_on_shared_cores() {
 chaos_section() { section_reading tests/chaos "$@"; }
 simulation_section() { section_reading tests/sim "$@"; }
 
-run_timed() { REPLISOME_TIMED=1 run "$@" -- _timed --test-threads 1; }
+run_timed() { REPLISOME_TIMED=1 run "$@" -- _timed --skip=::simulated --test-threads 1; }
 
 # Runs one group of the long tier's tests. Each test belongs to one group, so none runs twice.
 run_group() { # GROUP THREADS BINARY...
@@ -249,8 +256,8 @@ build_tests() { # BINARY...
 }
 
 case "$#:${1:-}:${2:-}" in
-  1:quick: | 1:faults: | 1:long: | 1:release: | 2:tls:?* | [23]:one:?*) "$@" ;;
-  *) echo "usage: tools/test.sh quick|faults|long|release|tls BINARY|one NAME [REPEAT], or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
+  1:quick: | 1:scenarios: | 1:faults: | 1:long: | 1:release: | 2:tls:?* | [23]:one:?*) "$@" ;;
+  *) echo "usage: tools/test.sh quick|scenarios|faults|long|release|tls BINARY|one NAME [REPEAT], or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
 esac
 printf '\n=== all tests passed\n'
 print_times

@@ -90,7 +90,7 @@ bugs! {
     WholeAtMarker = "whole-at-marker",
     /// A cut takes each whole transaction, whatever that has read or follows.
     UnclosedCut = "unclosed-cut",
-    /// A consumer group gets the offset after the right one. The simulation has no groups, so only the chaos tests find it.
+    /// A consumer group gets the offset after the right one. The simulation has no groups, so scenarios and the chaos tests find it.
     GroupAhead = "group-ahead",
     /// A schema id is looked up without its subject. The simulation has no registries, so a test of `verify` finds it.
     BareSchemaId = "bare-schema-id",

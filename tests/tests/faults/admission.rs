@@ -12,10 +12,11 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
 use replisome_tests::socket_client::{Operation, Resource};
+use scenario::scenario;
 
 const WEST_TO_EAST: &str = "--source west --target east";
 
-#[test]
+#[scenario(in_ci)]
 fn a_target_that_the_copies_would_harm_stays_untouched_until_somebody_decides() {
     let sites = Sites::start();
     let send = |side, topic: &str, records: &[NewRecord]| Producer::new(sites.bootstrap(side)).send_all(topic, records);
@@ -68,7 +69,7 @@ fn a_target_that_the_copies_would_harm_stays_untouched_until_somebody_decides() 
     sites.ok("route switch r --accept target-wider");
 }
 
-#[test]
+#[scenario]
 fn the_offset_of_a_killed_replicator_is_only_a_lower_limit() {
     let [topic, late] = ["killedtool-orders", "killedtool-late"];
     let group = "mirror-of-killedtool";
@@ -90,7 +91,7 @@ fn the_offset_of_a_killed_replicator_is_only_a_lower_limit() {
     assert_eq!(contents::read(sites.bootstrap(East), late).len(), 160);
 }
 
-#[test]
+#[scenario]
 fn a_reverse_route_takes_no_new_topic_where_its_patterns_match_those_of_others() {
     let [own, new] = ["tenants-hr", "tenants-reviews"];
     let sites = Sites::start();

@@ -7,6 +7,7 @@ use replisome_tests::kafka_cluster::{shared, shared_with_users};
 use replisome_tests::produce::Producer;
 use replisome_tests::proxy::Proxy;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 use serde_json::{Value, json};
 
 const TOPIC: &str = "tolls";
@@ -35,7 +36,7 @@ fn checkpoints(group: &str) -> Vec<i64> {
     values.map(|value| i64::from_be_bytes(value[10..18].try_into().expect("eight bytes"))).collect()
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_group_continues_at_the_first_unread_record_of_any_source() {
     let (west, east) = shared();
     let north = shared_with_users();

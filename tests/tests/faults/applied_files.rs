@@ -7,6 +7,7 @@ use replisome_tests::scratch::Scratch;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
 use replisome_tests::wait;
+use scenario::scenario;
 use serde_json::json;
 
 /// A fleet with each file that has described it so far.
@@ -94,7 +95,7 @@ impl Deployment {
     }
 }
 
-#[test]
+#[scenario]
 fn no_earlier_file_undoes_a_planned_switch_of_topics_or_of_the_route() {
     let topics @ [a, b, named] = ["filed-a", "filed-b", "filed_named"];
     let keys = "include = ['filed-.*']; groups = ['filed-.*']; topics.filed_named = {}";
@@ -116,7 +117,7 @@ fn no_earlier_file_undoes_a_planned_switch_of_topics_or_of_the_route() {
     fleet.assert_copied_from(West, &topics);
 }
 
-#[test]
+#[scenario]
 fn no_earlier_file_undoes_a_rolling_switch_its_cancel_or_its_end() {
     let topics @ [a, joined, table] = ["filedroll-a", "filedroll-joined", "filedroll-table"];
     let sites = Sites::start();
@@ -140,7 +141,7 @@ fn no_earlier_file_undoes_a_rolling_switch_its_cancel_or_its_end() {
     fleet.sites.assert_each_once(a, &Side::BOTH);
 }
 
-#[test]
+#[scenario]
 fn a_file_leaves_a_switch_in_progress_and_a_failover_alone() {
     let topics @ [a, later] = ["filedlost-a", "filedlost-later"];
     let mut fleet = Deployment::start(Sites::start(), &[a], "include = ['filedlost-a']");
@@ -164,7 +165,7 @@ fn a_file_leaves_a_switch_in_progress_and_a_failover_alone() {
     fleet.assert_copied_from(West, &topics);
 }
 
-#[test]
+#[scenario]
 fn a_route_is_not_replaced_before_its_stranded_records_are_counted_and_settled() {
     let topic = "filedstranded-a";
     let mut fleet = Deployment::start(Sites::start(), &[topic], "include = ['filedstranded-a']");
@@ -189,7 +190,7 @@ fn a_route_is_not_replaced_before_its_stranded_records_are_counted_and_settled()
     fleet.change(replacement);
 }
 
-#[test]
+#[scenario]
 fn changes_reach_the_direction_that_runs() {
     let topics @ [a, b, c, d] = ["refiled-a", "refiled-b", "refiled-c", "refiled-d"];
     let mut fleet = Deployment::start(Sites::start(), &[a, b], "include = ['refiled-[ab]']");
@@ -223,7 +224,7 @@ fn changes_reach_the_direction_that_runs() {
     fleet.assert_refused(&route("r", keys), "route r-back copies them back");
 }
 
-#[test]
+#[scenario(in_ci)]
 fn changes_reach_the_reverse_route_of_renamed_topics() {
     let [a, b, c, d] = ["prefiled-a", "prefiled-b", "prefiled-c", "prefiled-d"];
     let mut sites = Sites::start();
@@ -245,7 +246,7 @@ fn changes_reach_the_reverse_route_of_renamed_topics() {
     );
 }
 
-#[test]
+#[scenario]
 fn one_apply_renames_splits_or_merges_routes_and_copies_nothing_twice() {
     let topics = ["splitfile-a", "splitfile-b"];
     let [a, b, all] = ["a", "b", ".*"].map(|end| format!("include = ['splitfile-{end}']"));
@@ -262,7 +263,7 @@ fn one_apply_renames_splits_or_merges_routes_and_copies_nothing_twice() {
     }
 }
 
-#[test]
+#[scenario]
 fn new_names_for_copied_topics_are_refused_and_an_export_keeps_the_real_ones() {
     let [old, new] = ["namefile-old", "namefile-new"];
     let mut sites = Sites::start();
@@ -296,7 +297,7 @@ fn new_names_for_copied_topics_are_refused_and_an_export_keeps_the_real_ones() {
     fleet.assert_copied_from(West, &[old, new]);
 }
 
-#[test]
+#[scenario]
 fn a_file_declines_only_with_an_explicit_off_and_leaves_a_pause_alone() {
     let keys = "include = ['undecided-.*']";
     let mut fleet = Deployment::start(Sites::start(), &["undecided-a"], keys);

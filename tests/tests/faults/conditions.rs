@@ -5,6 +5,7 @@ use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::proxy::Proxy;
 use replisome_tests::{load, wait};
+use scenario::scenario;
 use serde_json::{Value, json};
 
 use crate::console::Console;
@@ -63,7 +64,7 @@ fn a_standby_finds_deleted_copies_by_itself_and_each_view_shows_them() {
     });
 }
 
-#[test]
+#[scenario]
 fn a_new_leader_without_the_source_knows_that_the_target_keeps_less() {
     let (west, east) = shared();
     let topic = "viewed-shorter";

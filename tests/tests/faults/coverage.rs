@@ -8,13 +8,14 @@ use replisome_tests::kafka_tools::acls;
 use replisome_tests::load::fill;
 use replisome_tests::scratch::Scratch;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 use serde_json::json;
 
 use crate::console::Console;
 
 const WEST_TO_EAST: &str = "--source west --target east";
 
-#[test]
+#[scenario]
 fn a_list_with_commas_selects_each_name() {
     let (west, east) = shared();
     create(west, &["comma-a", "comma-bb", "comma-c", "comma-d", "comma-e"], &["comma-g", "comma-h", "comma-i"]);
@@ -45,7 +46,7 @@ fn a_list_with_commas_selects_each_name() {
     fleet.wait_for_codes(&[]);
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_pattern_without_a_match_is_explained_and_only_a_failover_moves_no_topic() {
     let (west, east) = shared();
     create(west, &["typo-orders", "typo-orders-dlq"], &["typo-billing"]);

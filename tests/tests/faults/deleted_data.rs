@@ -12,6 +12,7 @@ use replisome_tests::load::millis_ago;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 use serde_json::json;
 
 const EAGER: [(&str, &str); 4] = [
@@ -73,7 +74,7 @@ fn wait_for_repair(fleet: &Fleet, route: &str) {
     assert!(found.is_some(), "{}\n{}", fleet.cli(&["status"]), fleet.tail());
 }
 
-#[test]
+#[scenario(in_ci)]
 fn records_that_only_the_target_has_deleted_are_counted_and_stop_a_switch() {
     let (west, east) = shared();
     let source = Admin::new(west.bootstrap());
@@ -130,7 +131,7 @@ fn records_that_only_the_target_has_deleted_are_counted_and_stop_a_switch() {
     eprintln!("{refused}\n{tried}");
 }
 
-#[test]
+#[scenario]
 fn retention_explains_deleted_copies_although_a_younger_record_precedes_the_start_of_the_route() {
     let (west, east) = shared();
     let topic = "trimmed-unordered";
@@ -187,7 +188,7 @@ fn missed_tombstones_are_written_or_remain_a_problem() {
     fleet.workers[0].start();
     fleet.wait_until_caught_up(west.bootstrap(), &topics);
     fleet.ok(&["route", "switch", updated, "--dry-run"]);
-    std::thread::scope(|scope| {
+    replisome_tests::threads::scope(|scope| {
         // Producers write and the cleaner runs meanwhile.
         let writer = scope.spawn(|| {
             let producer = Producer::new(west.bootstrap());
@@ -275,7 +276,7 @@ fn a_mirror_reports_missed_tombstones_and_a_reverse_route_writes_them() {
     });
 }
 
-#[test]
+#[scenario]
 fn verify_of_one_route_into_a_shared_topic_finds_only_its_own_differences() {
     let (west, east) = shared();
     let source = Admin::new(west.bootstrap());

@@ -10,6 +10,7 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Client, Sites};
 use replisome_tests::wait;
+use scenario::scenario;
 
 const WEST_TO_EAST: &str = "--source west --target east";
 
@@ -44,7 +45,7 @@ fn create_both(sites: &Sites, topic: &str, source: &[NewRecord], target: &[NewRe
     }
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_renamed_route_and_a_new_fleet_continue_and_translate_groups_across_the_seam() {
     let topics @ [plain, ledger] = ["seam-plain", "seam-ledger"];
     let mut sites = Sites::start();
@@ -83,7 +84,7 @@ fn a_renamed_route_and_a_new_fleet_continue_and_translate_groups_across_the_seam
     assert_eq!(sites.json("verify --route r")["equal"], 1_542);
 }
 
-#[test]
+#[scenario]
 fn a_topic_moves_to_another_route_and_back() {
     let topic = "resplit-orders";
     let sites = Sites::start();
@@ -101,7 +102,7 @@ fn a_topic_moves_to_another_route_and_back() {
     sites.assert_each_once(topic, &[West]);
 }
 
-#[test]
+#[scenario]
 fn a_switch_waits_for_a_further_topic_whose_target_has_copies() {
     let topic = "joining-later";
     let sites = Sites::start();
@@ -116,7 +117,7 @@ fn a_switch_waits_for_a_further_topic_whose_target_has_copies() {
     assert_same_records(&sites, topic);
 }
 
-#[test]
+#[scenario]
 fn a_renamed_route_into_an_aggregate_continues_although_other_records_bury_its_copies() {
     let topic = "outnumbered-orders";
     let sites = Sites::start();
@@ -133,7 +134,7 @@ fn a_renamed_route_into_an_aggregate_continues_although_other_records_bury_its_c
     assert_eq!(target_end(&sites, topic), 70_210);
 }
 
-#[test]
+#[scenario]
 fn a_new_fleet_with_the_group_id_of_a_lost_one_continues_beyond_its_last_commit() {
     let topic = "regranted-orders";
     let group = "regranted-copier";
@@ -152,7 +153,7 @@ fn a_new_fleet_with_the_group_id_of_a_lost_one_continues_beyond_its_last_commit(
     assert_same_records(&sites, topic);
 }
 
-#[test]
+#[scenario]
 fn an_ambiguous_end_waits_for_a_choice_and_other_targets_do_not() {
     let sites = Sites::start();
     let all = timed("order", 100);
@@ -226,7 +227,7 @@ fn a_route_waits_for_a_running_mirror_and_a_mirror_continues_after_the_route() {
     assert_same_records(&sites, topic);
 }
 
-#[test]
+#[scenario]
 fn identical_offsets_continue_after_copies_with_other_offsets() {
     let topic = "unshifted-orders";
     let group = "unshifted-billing";
@@ -241,7 +242,7 @@ fn identical_offsets_continue_after_copies_with_other_offsets() {
     sites.wait_for_offset(East, group, topic, Some(5));
 }
 
-#[test]
+#[scenario]
 fn identical_offsets_do_not_continue_after_copies_that_lack_earlier_keys() {
     let topic = "keyless-table";
     let sites = Sites::start();
@@ -262,7 +263,7 @@ fn identical_offsets_do_not_continue_after_copies_that_lack_earlier_keys() {
     });
 }
 
-#[test]
+#[scenario]
 fn a_reverse_route_whose_offsets_are_gone_returns_no_copy() {
     let sites = Sites::start();
     let engines = ["batches", "records"];
@@ -284,7 +285,7 @@ fn a_reverse_route_whose_offsets_are_gone_returns_no_copy() {
     }
 }
 
-#[test]
+#[scenario]
 fn a_route_that_is_added_again_after_a_rolling_switch_returns_no_copy() {
     let topic = "rerolled-orders";
     let sites = Sites::start();
@@ -309,7 +310,7 @@ fn a_route_that_is_added_again_after_a_rolling_switch_returns_no_copy() {
     sites.assert_each_once(topic, &[East]);
 }
 
-#[test]
+#[scenario]
 fn a_group_skips_no_copies_that_have_a_further_header() {
     let sites = Sites::start();
     let all = timed("order", 110);

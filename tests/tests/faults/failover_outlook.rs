@@ -11,6 +11,7 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::Proxy;
 use replisome_tests::socket_client::{Operation, Resource, SocketClient};
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 use serde_json::{Value, json};
 
 use crate::console::Console;
@@ -105,7 +106,7 @@ fn lose_source_under_load(name: &str, losses: u64) {
     }
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_new_leader_gives_no_advice_from_reports_that_are_older_than_the_loss() {
     const NAME: &str = "outlook-old-reports";
     Admin::new(shared().0.bootstrap()).create_topic(NAME, 1, &[]);
@@ -215,7 +216,7 @@ fn an_excluded_changelog_makes_a_route_not_ready_and_a_failover_names_what_is_tr
     );
 }
 
-#[test]
+#[scenario]
 fn a_failover_of_a_transactional_changelog_is_described_truthfully() {
     const NAME: &str = "outlook-store-changelog";
     let started_at = Instant::now();

@@ -6,7 +6,6 @@ mod interruptions;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
-use std::thread;
 
 use kafka_protocol::messages::DescribeConfigsRequest;
 use replisome_tests::admin::Admin;
@@ -21,6 +20,7 @@ use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::wait_for_value;
 use replisome_tests::socket_client::{Operation, Resource, SocketClient};
 use replisome_tests::{kafka_tools, wait};
+use scenario::scenario;
 
 static CLUSTERS: LazyLock<[KafkaCluster; 2]> = LazyLock::new(|| start_clusters("fence"));
 
@@ -35,7 +35,7 @@ fn only_the_active_cluster_accepts_writes_through_switches_and_a_failover() {
 
     // A switch still waits for the producers, and denies none of their records.
     let has_ended = AtomicBool::new(false);
-    thread::scope(|scope| {
+    replisome_tests::threads::scope(|scope| {
         scope.spawn(|| {
             let running = producer(scene.cluster(West), "shop", &[]);
             while !has_ended.load(Ordering::Relaxed) {
@@ -87,7 +87,7 @@ fn only_the_active_cluster_accepts_writes_through_switches_and_a_failover() {
     scene.assert_open(&[West, East]);
 }
 
-#[test]
+#[scenario]
 fn the_fence_follows_topics_and_principals_and_leaves_other_acls_alone() {
     let scene = &Scene::new(&CLUSTERS, "follow");
     let denials = |lines: &[&str]| BTreeSet::from_iter(lines.iter().map(|line| format!("deny User:{line}")));
@@ -251,7 +251,7 @@ fn the_manual_lifts_the_fence_without_the_fleet_and_no_leader_closes_it_again() 
     scene.wait_for_acknowledged(West, &[&scene.topic]);
 }
 
-#[test]
+#[scenario]
 fn a_backup_from_before_a_failback_does_not_close_the_site_that_it_has_lost() {
     let mut scene = Scene::fenced(&CLUSTERS, "relost");
     scene.proxy(West).set_down(true);
@@ -277,7 +277,7 @@ fn a_backup_from_before_a_failback_does_not_close_the_site_that_it_has_lost() {
     scene.assert_open(&[East]);
 }
 
-#[test]
+#[scenario]
 fn a_fleet_that_is_restored_from_before_a_switch_closes_nothing_and_names_the_acls_that_it_lacks() {
     let mut scene = Scene::new(&CLUSTERS, "restored");
     scene.add_route("--fence on --acls on");

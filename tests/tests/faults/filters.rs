@@ -1,5 +1,7 @@
 //! Routes and mirrors with a record filter copy exactly the selected records, through crashes and changes.
 
+mod features;
+
 use replisome_tests::admin::Admin;
 use replisome_tests::filters::{DROPPED_METRIC, FilteredTopic, KEEP_EU, KEEP_US, east, is_of, orders, west};
 use replisome_tests::fleet::{Fleet, TIMEOUT};
@@ -12,6 +14,7 @@ use replisome_tests::proxy::{ApiKey, Proxy};
 use replisome_tests::schema_registry::{FakeRegistry, avro};
 use replisome_tests::scratch::Scratch;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 use serde_json::{Value, json};
 
 const DROPS_ALL: &str = "filter-drops-all";
@@ -57,7 +60,7 @@ fn kill_before_commit(fleet: &mut Fleet, topic: &FilteredTopic) {
     });
 }
 
-#[test]
+#[scenario(in_ci)]
 fn half_of_the_records_arrive_once_through_kills_and_a_change() {
     let mut topic = FilteredTopic::create("filter-half", &[]);
     topic.write(BOTH, 4_000);
@@ -85,7 +88,7 @@ fn half_of_the_records_arrive_once_through_kills_and_a_change() {
     assert_eq!(fleet.json(&["verify", "--route", topic.name])["dropped"], dropped);
 }
 
-#[test]
+#[scenario]
 fn only_a_filter_that_drops_all_records_of_a_topic_is_a_finding() {
     let route = "filter-all";
     let quoted = FilteredTopic::create("filter-all-quoted", &[]);
@@ -193,7 +196,7 @@ fn a_mirror_with_a_filter_never_falls_back_to_the_engine_records() {
     assert_eq!(topic.target_end(), 0);
 }
 
-#[test]
+#[scenario]
 fn a_switch_names_the_filter_and_the_reverse_route_has_none() {
     let mut topic = FilteredTopic::create("filter-switch", &[]);
     let back = "filter-switch-back";
@@ -226,7 +229,7 @@ fn a_switch_names_the_filter_and_the_reverse_route_has_none() {
     topic.assert_groups(&fleet, &[41, 111, 171]);
 }
 
-#[test]
+#[scenario]
 fn filters_are_validated_and_survive_export_and_apply() {
     let topic = FilteredTopic::create("filter-options", &[]);
     let keys = ["--keep-key", r"\d{1,3}", "--keep-key", "it's \"x\"", "--drop-key", r"\xFF.*"];

@@ -9,9 +9,10 @@ use replisome_tests::load::millis_ago;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
+use scenario::scenario;
 
 /// The long tier takes over from the real MirrorMaker 2.
-#[test]
+#[scenario]
 fn an_empty_target_a_prepared_one_and_the_copies_of_another_replicator() {
     let topics @ [empty, prepared, begun] = ["first-empty", "first-prepared", "first-begun"];
     let group = "first-billing";
@@ -43,7 +44,7 @@ fn an_empty_target_a_prepared_one_and_the_copies_of_another_replicator() {
     assert_no_problem(&sites, &["r-back"]);
 }
 
-#[test]
+#[scenario]
 fn an_aggregate_and_a_target_with_a_group_of_the_same_name() {
     let [clicks, orders] = ["analysed-clicks", "analysed-orders"];
     let [twin, billing] = ["analysed-reports", "analysed-billing"];

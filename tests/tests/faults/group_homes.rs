@@ -11,6 +11,7 @@ mod whole;
 
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::Sites;
+use scenario::scenario;
 use serde_json::Value;
 
 const ALL: usize = usize::MAX;
@@ -25,7 +26,7 @@ fn move_exactly(sites: &Sites, group: &str, to: Side) {
     assert!(moved[0]["state"] == "moved" && moved[0]["exact"] == true, "{moved}");
 }
 
-#[test]
+#[scenario(in_ci)]
 fn groups_move_and_return_before_and_after_a_switch_and_an_election() {
     let topic = "movers-orders";
     let [running, resting] = ["movers-running", "movers-resting"];
@@ -80,7 +81,7 @@ fn groups_move_and_return_before_and_after_a_switch_and_an_election() {
     sites.wait_for_no_finding("movers-");
 }
 
-#[test]
+#[scenario]
 fn a_switch_skips_no_record_of_early_producers_and_leaves_a_running_group_at_home() {
     let [mixed, plain] = ["deployed-mixed", "deployed-plain"];
     let [stopped, running] = ["deployed-stopped", "deployed-running"];
@@ -115,7 +116,7 @@ fn a_switch_skips_no_record_of_early_producers_and_leaves_a_running_group_at_hom
     sites.wait_for_no_finding(running);
 }
 
-#[test]
+#[scenario]
 fn a_group_moves_in_all_its_routes_or_in_none() {
     let topics = ["spanned-orders", "spanning-orders"];
     let group = "spanned-reader";

@@ -9,6 +9,7 @@ use replisome_tests::scratch::Scratch;
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
 use replisome_tests::{contents, kafka_tools, wait};
+use scenario::scenario;
 
 const CLUSTERS: &str = "--source west --target east";
 
@@ -51,7 +52,7 @@ fn an_account_with_one_group_id_copies() {
     assert_equal(&contents::read(west.bootstrap(), topic), &contents::read(east.bootstrap(), topic));
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_group_of_somebody_else_is_refused_unless_it_is_taken_over() {
     let topic = "occupied-orders";
     let sites = Sites::start();
@@ -77,7 +78,7 @@ fn a_group_of_somebody_else_is_refused_unless_it_is_taken_over() {
     }
 }
 
-#[test]
+#[scenario]
 fn a_route_that_is_renamed_in_its_file_keeps_its_group_id() {
     let topic = "regrouped-orders";
     let sites = Sites::start();
@@ -98,7 +99,7 @@ fn a_route_that_is_renamed_in_its_file_keeps_its_group_id() {
     sites.wait_for_offset(West, "regrouped-copier", topic, None);
 }
 
-#[test]
+#[scenario]
 fn the_group_id_stays_at_its_cluster_although_the_patterns_for_groups_match_it() {
     let topic = "staying-orders";
     let mut sites = Sites::start();
@@ -127,7 +128,7 @@ fn the_group_id_stays_at_its_cluster_although_the_patterns_for_groups_match_it()
     assert_eq!(sites.offset(East, "staying-copier", topic), None);
 }
 
-#[test]
+#[scenario]
 fn a_reverse_route_that_is_added_beforehand_has_its_own_group_id() {
     for (prefix, flags) in [("prepared", ""), ("prerolling", "--rolling")] {
         let topic = &format!("{prefix}-orders");

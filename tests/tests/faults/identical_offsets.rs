@@ -16,6 +16,7 @@ use replisome_tests::load::{millis_ago, numbered};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer, compacted_topic};
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 fn start(topic: &str, workers: usize, flags: &[&str]) -> Fleet {
     let ((west, east), fleet) = (shared(), Fleet::start(1, workers));
@@ -24,7 +25,7 @@ fn start(topic: &str, workers: usize, flags: &[&str]) -> Fleet {
     fleet
 }
 
-#[test]
+#[scenario]
 fn a_foreign_record_is_reported_with_its_offset_and_groups_do_not_skip_it() {
     let ((west, east), topic) = (shared(), "identical-foreign");
     let (here, producer) = (Admin::new(west.bootstrap()), Producer::new(west.bootstrap()));

@@ -8,6 +8,7 @@ use replisome_tests::groups::{next_record, write_ledger};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::load::fill;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 use serde_json::Value;
 
 /// The reported loss is the true one if the last write is this old.
@@ -23,7 +24,7 @@ fn translate(fleet: &Fleet, route: &str, topic: &str, offsets: impl Iterator<Ite
     rows.as_array().expect("a list").iter().map(row).collect()
 }
 
-#[test]
+#[scenario]
 fn a_new_leader_translates_offsets_and_reports_the_true_loss_timed() {
     let (west, east) = (KafkaCluster::start("gone", Options::default()), shared().1);
     let admin = Admin::new(west.bootstrap());
@@ -56,7 +57,7 @@ fn a_new_leader_translates_offsets_and_reports_the_true_loss_timed() {
     fleet.controllers[leader].kill();
     fleet.leader();
 
-    std::thread::scope(|scope| {
+    replisome_tests::threads::scope(|scope| {
         let fleet = &fleet;
         for ((route, shift), original) in ROUTES.into_iter().zip([300, 0]).zip(&ledgers) {
             scope.spawn(move || {

@@ -1,5 +1,5 @@
 //! `make test-faults`: faults, refusals and rare paths on real Kafka. All tests run in one process and share three brokers.
-//! A test that disturbs a broker starts its own.
+//! A test that disturbs a broker starts its own. A `#[scenario]` also runs in simulated time, in a process of its own.
 
 mod active_cluster;
 mod admission;
@@ -59,6 +59,7 @@ mod provenance;
 mod purges;
 mod quiet_partitions;
 mod rate_limit;
+mod rebuilt_cluster;
 mod records_in_use;
 mod recreated_topics;
 mod refused_producers;
@@ -67,6 +68,7 @@ mod rolling;
 mod round_trips;
 mod safe_settings;
 mod same_configuration;
+mod scenarios;
 mod schemas;
 mod share_groups;
 mod state_topics;

@@ -3,8 +3,9 @@
 use replisome_tests::kafka_cluster::shared_with_users;
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn a_cluster_refuses_the_address_of_the_other_end_and_notes_that_of_a_stranger() {
     let sites = Sites::start();
     sites.create_topic(West, "readdressed-orders", 1, 5);
@@ -18,7 +19,7 @@ fn a_cluster_refuses_the_address_of_the_other_end_and_notes_that_of_a_stranger()
     sites.expect(&update(shared_with_users().bootstrap()), 0, &["another Kafka cluster"]);
 }
 
-#[test]
+#[scenario]
 fn a_group_keeps_its_offset_among_the_records_that_the_target_had_first() {
     let topic = "inhabited-orders";
     let group = "inhabited-billing";

@@ -1,7 +1,5 @@
 //! `offset translate`, with the source and after its loss.
 
-use std::thread;
-
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::fleet::Fleet;
@@ -9,9 +7,10 @@ use replisome_tests::groups::{next_record, write_ledger};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::load::fill;
 use replisome_tests::scratch::Scratch;
+use scenario::scenario;
 use serde_json::json;
 
-#[test]
+#[scenario(in_ci)]
 fn each_offset_is_exact_and_without_the_source_none_is_too_far() {
     let (west, east) = (KafkaCluster::start("translate", Options::default()), shared().1);
     let (admin, [plain, ledger]) = (Admin::new(west.bootstrap()), ["translate-plain", "translate-ledger"]);
@@ -63,14 +62,14 @@ fn each_offset_is_exact_and_without_the_source_none_is_too_far() {
     for (&(found, is_exact), &(right, _)) in estimated.iter().zip(&exact) {
         assert!(found <= right && (found == right || !is_exact), "{estimated:?}");
     }
-    let after_return = thread::scope(|scope| {
+    let after_return = replisome_tests::threads::scope(|scope| {
         scope.spawn(|| west.start_again());
         translate("2m")
     });
     assert_eq!(after_return, exact, "the command waits for the source");
 }
 
-#[test]
+#[scenario]
 fn without_whole_batches_records_are_compared_and_those_of_other_producers_are_not_skipped() {
     let ((west, east), topic) = (shared(), "compared-offsets");
     let admin = Admin::new(west.bootstrap());

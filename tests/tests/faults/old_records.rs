@@ -8,8 +8,9 @@ use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{millis_ago, numbered};
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::wait;
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn the_plan_suggests_an_expiry_only_where_one_helps() {
     let (source, target) = (shared().0.bootstrap(), shared().1.bootstrap());
     let fleet = Fleet::start(1, 0);

@@ -5,6 +5,7 @@ use replisome_tests::kafka_cluster::shared;
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
 use replisome_tests::wait;
+use scenario::scenario;
 
 /// A route with 20 copied records in each topic and a group that has read half of the first, and a backup of that.
 fn with_backup(prefix: &str, topics: &[&str]) -> (Sites, String) {
@@ -31,7 +32,7 @@ fn restore(fleet: &mut Fleet, backup: &str) {
     fleet.start_controllers();
 }
 
-#[test]
+#[scenario]
 fn an_old_backup_copies_nothing_into_the_active_cluster_and_adopts_the_switch() {
     let topic = "adopted-orders";
     let (mut sites, backup) = with_backup("adopted", &[topic]);
@@ -58,7 +59,7 @@ fn an_old_backup_copies_nothing_into_the_active_cluster_and_adopts_the_switch() 
     sites.assert_each_once(topic, &[West]);
 }
 
-#[test]
+#[scenario(in_ci)]
 fn an_old_backup_stops_only_the_topics_that_were_switched() {
     let [moved, stayed] = ["partly-moved", "partly-stayed"];
     let (mut sites, backup) = with_backup("partly", &[moved, stayed]);
@@ -72,7 +73,7 @@ fn an_old_backup_stops_only_the_topics_that_were_switched() {
     sites.assert_each_once(moved, &[East]);
 }
 
-#[test]
+#[scenario]
 fn an_old_backup_continues_after_a_failback() {
     let topic = "returned-orders";
     let (mut sites, backup) = with_backup("returned", &[topic]);
@@ -80,12 +81,18 @@ fn an_old_backup_continues_after_a_failback() {
     sites.write_and_wait(East, topic, 30);
     sites.ok("route switch r-back");
     sites.write_and_wait(West, topic, 10);
+    // The leader removes the mark of the first switch a moment after the failback.
+    wait::until_true("east has no mark", TIMEOUT, || {
+        let east = sites.admin(East);
+        let groups = east.groups().into_iter().filter(|group| group.ends_with(".r.switched"));
+        groups.flat_map(|group| east.committed(&group, topic)).all(|(_, mark)| mark.metadata.is_empty())
+    });
     restore(&mut sites.fleet, &backup);
     sites.assert_each_once(topic, &[West]);
     sites.fleet.wait_for_codes(&[]);
 }
 
-#[test]
+#[scenario]
 fn the_fleet_of_a_site_that_was_cut_off_copies_nothing_when_it_returns() {
     let topic = "outlived-orders";
     let (old, backup) = with_backup("outlived", &[topic]);

@@ -1,7 +1,6 @@
 //! Routes in both directions and in triangles copy topics with equal names: no record returns, and none arrives twice.
 
 use std::collections::BTreeMap;
-use std::thread;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::contents::{self, Record};
@@ -10,6 +9,7 @@ use replisome_tests::kafka_cluster::{KafkaCluster, shared, shared_with_users};
 use replisome_tests::load::fill;
 use replisome_tests::process::is_full;
 use replisome_tests::wait;
+use scenario::scenario;
 use serde_json::json;
 
 const PARTITIONS: i32 = 2;
@@ -66,7 +66,7 @@ fn copy_everywhere(topic: &str, clusters: &Clusters<'_>, routes: &[&str]) -> Fle
         wait::until_true(&format!("each cluster has {count} records"), TIMEOUT, || admins.iter().all(has_them));
     };
     for round in 0..KILLS {
-        thread::scope(|scope| {
+        replisome_tests::threads::scope(|scope| {
             for cluster in clusters.values() {
                 scope.spawn(|| fill(cluster.bootstrap(), topic, PARTITIONS, per_round / PARTITIONS as usize, 0));
             }
@@ -92,7 +92,7 @@ fn copy_everywhere(topic: &str, clusters: &Clusters<'_>, routes: &[&str]) -> Fle
     fleet
 }
 
-#[test]
+#[scenario(in_ci)]
 fn two_directions_copy_each_record_once() {
     let (a, b) = shared();
     copy_everywhere("pair", &[("a", a), ("b", b)].into(), &["ab", "ba"]);
@@ -129,7 +129,7 @@ fn triangles_copy_each_record_once() {
     assert!(waiting.to_string().contains("records of cluster a could arrive twice at cluster c"), "{waiting}");
 }
 
-#[test]
+#[scenario]
 fn a_loop_needs_the_header_on_all_its_routes() {
     let (a, b) = shared();
     Admin::new(a.bootstrap()).create_topic("loop", 1, &[]);

@@ -11,6 +11,7 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
 use replisome_tests::{contents, load, wait};
+use scenario::scenario;
 
 const FOR_EVER: &[(&str, &str)] = &[("retention.ms", "-1")];
 
@@ -20,7 +21,7 @@ fn wait_for_log(admin: &Admin, topic: &str, expected: (i64, i64)) {
     assert_eq!(admin.offsets(topic, 0, false), expected, "{topic}");
 }
 
-#[test]
+#[scenario(in_ci)]
 fn groups_skip_purged_records_and_the_target_deletes_only_their_copies() {
     let (west, east) = shared();
     let source = Admin::new(west.bootstrap());
@@ -93,7 +94,7 @@ fn groups_skip_purged_records_and_the_target_deletes_only_their_copies() {
     wait::until_true("the report ends", TIMEOUT, || !is_blocked());
 }
 
-#[test]
+#[scenario]
 fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
     let (west, east) = shared();
     let group = "regrouped";
@@ -170,7 +171,7 @@ fn a_streams_application_purges_uncopied_records_and_moves_there_and_back() {
     assert_eq!(verified.json()["differences"][0]["at_source"], true, "{verified}");
 }
 
-#[test]
+#[scenario]
 fn a_reverse_route_deletes_only_originals_whose_copies_were_purged() {
     let (west, east) = shared();
     let at_west = Admin::new(west.bootstrap());
@@ -211,7 +212,7 @@ fn a_reverse_route_deletes_only_originals_whose_copies_were_purged() {
     assert_eq!(fleet.json(&["verify", "--route", "repurged", "--topic", whole])["lag"], 7);
 }
 
-#[test]
+#[scenario]
 fn identical_offsets_follow_a_purge_past_markers() {
     let (west, east) = shared();
     let source = Admin::new(west.bootstrap());
@@ -267,7 +268,7 @@ fn purges_and_groups_do_not_follow_the_offsets_of_lost_copies() {
     wait::until_true("the group skips no record", TIMEOUT, || target.committed(group, lost)[&0].offset == 70);
 }
 
-#[test]
+#[scenario]
 fn a_purge_between_equal_records_of_a_repartition_topic_is_no_difference() {
     let (west, east) = shared();
     let topic = "tallied-region-repartition";
@@ -285,7 +286,7 @@ fn a_purge_between_equal_records_of_a_repartition_topic_is_no_difference() {
     fleet.ok(&["verify", "--route", "r", "--allow-empty"]);
 }
 
-#[test]
+#[scenario]
 fn only_deletions_that_retention_does_not_explain_stop_a_switch() {
     let sites = Sites::start();
     let west = sites.bootstrap(West);

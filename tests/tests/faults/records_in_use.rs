@@ -7,6 +7,7 @@ use replisome_tests::load::millis_ago;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
+use scenario::scenario;
 
 type Setting = (&'static str, &'static str);
 
@@ -14,7 +15,7 @@ const HOUR: Setting = ("retention.ms", "3600000");
 const DAY: Setting = ("retention.ms", "86400000");
 const COMPACT: Setting = ("cleanup.policy", "compact");
 
-#[test]
+#[scenario]
 fn a_source_setting_that_would_delete_records_in_use_is_held_back() {
     let topics @ [aged, sized, compacted, reset, harmless, standby] =
         ["inuse-aged", "inuse-sized", "inuse-compacted", "inuse-reset", "inuse-harmless", "inuse-standby"];
@@ -70,7 +71,7 @@ fn a_source_setting_that_would_delete_records_in_use_is_held_back() {
     wait_until_followed(&sites, aged, HOUR);
 }
 
-#[test]
+#[scenario]
 fn a_source_setting_deletes_no_records_at_the_target_of_a_rolling_switch() {
     let topic = "inroll-orders";
     let sites = Sites::start();

@@ -12,8 +12,9 @@ use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::produce::Producer;
 use replisome_tests::{contents, wait, with_both_engines};
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_old_records() {
     let (west, east) = shared();
     let source = Admin::new(west.bootstrap());
@@ -73,7 +74,7 @@ fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_ol
     assert_eq!(source.offsets(empty, 0, false), (0, 5), "those of the deleted topic must not return");
 }
 
-#[test]
+#[scenario(in_ci)]
 fn status_says_how_to_save_a_topic_that_was_deleted_by_mistake() {
     let (west, east) = shared();
     let source = Admin::new(west.bootstrap());

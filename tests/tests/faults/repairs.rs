@@ -10,6 +10,7 @@ use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
 use replisome_tests::socket_client::SocketClient;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 /// A consumer of the group reads all records at east, and stops.
 fn drill(sites: &Sites, group: &str, topic: &str) {
@@ -29,7 +30,7 @@ fn offsets_at_east<const N: usize>(sites: &Sites, groups: [&str; N], topic: &str
     groups.map(|group| sites.offset(East, group, topic).expect("an offset"))
 }
 
-#[test]
+#[scenario]
 fn a_failover_takes_back_a_drill_after_an_election_and_spares_other_groups() {
     let mut sites = Sites::start();
     let topic = "drilled-orders";
@@ -135,7 +136,7 @@ fn wait_until_copies_wait(sites: &Sites) {
     wait::until_true("the reverse route waits for the recovery", TIMEOUT, waits);
 }
 
-#[test]
+#[scenario]
 fn stranded_values_are_kept_until_they_are_recovered_and_a_failback_changes_no_key() {
     let mut sites = Sites::start();
     let [topic, log, group] = ["kept-table", "kept-log", "kept-reader"];
@@ -191,7 +192,7 @@ fn stranded_values_are_kept_until_they_are_recovered_and_a_failback_changes_no_k
     assert_eq!(sites.json("verify r")["differences"], serde_json::json!([]));
 }
 
-#[test]
+#[scenario(in_ci)]
 fn with_identical_offsets_the_keys_of_stranded_records_stop_the_failback() {
     let mut sites = Sites::start();
     let topic = "unmended-table";

@@ -1,6 +1,8 @@
 //! `route switch --rolling`: applications write to both clusters, and each cluster gets each record once.
 
 mod cancel;
+mod hard_cancels;
+mod lost_sites;
 mod origins;
 mod refusals;
 mod transactions;
@@ -8,6 +10,7 @@ mod transactions;
 use replisome_tests::groups::FROZEN;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Client, Sites, wait_for_value};
+use scenario::scenario;
 use serde_json::{Value, json};
 
 const ALL: usize = usize::MAX;
@@ -35,7 +38,7 @@ fn wait_for_writes(sites: &Sites, topic: &str, expected: [bool; 2]) {
     });
 }
 
-#[test]
+#[scenario(in_ci)]
 fn applications_move_one_by_one_and_the_end_waits_only_for_those_at_the_source() {
     let topics @ [orders, table, new_at_west, new_at_east] = ["onward-orders", "onward-table", "onward-w", "onward-e"];
     let group = "onward-billing";
@@ -110,7 +113,7 @@ fn applications_move_one_by_one_and_the_end_waits_only_for_those_at_the_source()
     sites.wait_for_no_finding(group);
 }
 
-#[test]
+#[scenario]
 fn a_renaming_route_rolls_one_topic_cancels_rolls_all_and_fails_back() {
     let topics @ [first, _] = ["undone-a", "undone-b"];
     let group = "undone-reader";

@@ -9,6 +9,7 @@ use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer, compacted_topic};
 use replisome_tests::proxy::{ApiKey, Proxy};
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 use serde_json::Value;
 
 /// More than the source needs for `write_gap`, and less than its markers.
@@ -120,7 +121,7 @@ fn a_mirror_warns_of_markers_and_waits_for_room() {
     assert_eq!(Admin::new(east).offsets(topic, 0, true), (0, 0));
 }
 
-#[test]
+#[scenario]
 fn a_shared_target_takes_only_settings_that_are_safe_for_both_sources() {
     let west = shared().0.bootstrap();
     let east = shared().1.bootstrap();

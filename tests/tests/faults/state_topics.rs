@@ -6,6 +6,7 @@ use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 /// Creates a topic with one record in each of these clusters.
 fn create(topic: &str, clusters: &[&str]) {
@@ -15,7 +16,7 @@ fn create(topic: &str, clusters: &[&str]) {
     }
 }
 
-#[test]
+#[scenario]
 fn a_route_and_its_reverse_leave_the_state_of_both_clusters_alone_until_it_is_named() {
     let (west, east) = shared();
     let both = [west.bootstrap(), east.bootstrap()];

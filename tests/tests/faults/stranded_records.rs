@@ -1,6 +1,5 @@
 //! Records that a switch leaves at the old source are reported, and are recovered once.
 
-use std::thread;
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
@@ -15,6 +14,7 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::Proxy;
 use replisome_tests::socket_client::SocketClient;
 use replisome_tests::{wait, with_both_engines};
+use scenario::scenario;
 use serde_json::{Value, json};
 
 const RECOVER: &[&str] = &["route", "recover", "r", "--to", "{topic}.recovered"];
@@ -84,7 +84,7 @@ fn assert_each_once(topic: &str, live: &str) {
     assert!(found == expected, "{topic}: {} records at the old source, {} at the new one", expected.len(), found.len());
 }
 
-#[test]
+#[scenario(in_ci)]
 fn after_a_lost_site_each_record_is_once_in_the_live_or_the_recovered_topic() {
     let all @ [plain, ledger, table, unseen] = ["left-plain", "left-ledger", "left-table", "left-unseen"];
     let at_west = Admin::new(west());
@@ -165,7 +165,7 @@ fn after_a_lost_site_each_record_is_once_in_the_live_or_the_recovered_topic() {
     assert_eq!(sites.count(), 0);
 }
 
-#[test]
+#[scenario]
 fn records_of_a_forgotten_producer_stop_the_switch_back_and_stay_recoverable() {
     let topics @ [moved, stays] = ["forgotten-moved", "forgotten-stays"];
     let live = "west.forgotten-moved";
@@ -216,7 +216,7 @@ fn records_of_a_forgotten_producer_stop_the_switch_back_and_stay_recoverable() {
     assert_eq!(records(east(), &[live, "west.forgotten-moved.recovered"]).len(), 80);
 }
 
-#[test]
+#[scenario]
 fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
     let topics @ [kept, recreated] = ["bound-kept", "bound-recreated"];
     let at_west = Admin::new(west());
@@ -248,7 +248,7 @@ fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
     assert_eq!(sites.count(), 0);
 }
 
-#[test]
+#[scenario]
 fn a_partition_that_is_added_after_a_planned_switch_is_counted_unless_the_engine_records_writes_it() {
     let topic = "added-after-switch";
     let at_west = Admin::new(west());
@@ -283,7 +283,7 @@ fn a_partition_that_is_added_after_a_planned_switch_is_counted_unless_the_engine
     assert_eq!(sites.count(), 9, "{}", sites.problems());
 }
 
-#[test]
+#[scenario]
 fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_back() {
     let topics @ [blocked, plain, table] = ["unended-blocked", "unended-plain", "unended-table"];
     let at_west = Admin::new(west());
@@ -369,7 +369,7 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     assert_eq!(verified.stdout.lines().count(), 3 + 51, "the summary, and the first differences");
 
     // Short transactions at the target are no finding, however old their timestamps are.
-    let dry_run = thread::scope(|scope| {
+    let dry_run = replisome_tests::threads::scope(|scope| {
         let dry_run = scope.spawn(|| fleet.cli(&["route", "switch", "r", "--dry-run", "--all"]));
         while !dry_run.is_finished() {
             producer.begin();

@@ -8,9 +8,10 @@ use replisome_tests::groups::{records, wait_for_state};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::Producer;
 use replisome_tests::wait;
+use scenario::scenario;
 use serde_json::json;
 
-#[test]
+#[scenario]
 fn groups_that_would_skip_records_stop_a_switch_until_that_is_accepted() {
     let (west, east) = shared();
     let (here, there) = (Admin::new(west.bootstrap()), Admin::new(east.bootstrap()));
@@ -63,7 +64,7 @@ fn groups_that_would_skip_records_stop_a_switch_until_that_is_accepted() {
     wait::until_true("offset and metadata have come back", TIMEOUT, || here.committed(exact, topic)[&0] == back);
 }
 
-#[test]
+#[scenario]
 fn a_group_that_reads_a_copy_says_that_its_offset_does_not_go_back() {
     let (west, east) = shared();
     let (topic, copy, group) = ("unreturned", "west.unreturned", "unreturned-reader".to_owned());

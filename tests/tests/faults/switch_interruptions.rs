@@ -10,6 +10,7 @@ use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::process::Replisome;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Stage {
@@ -70,7 +71,7 @@ impl Case {
     }
 }
 
-#[test]
+#[scenario]
 fn an_interrupted_switch_is_finished_or_cancelled_under_the_next_leader() {
     let (west, east) = shared();
     let mut fleet = Fleet::start(1, 1);
@@ -137,7 +138,7 @@ fn a_command_says_when_it_loses_its_switch() {
     fleet.ok(&["route", "describe", "contested-second"]);
 }
 
-#[test]
+#[scenario]
 fn the_routes_of_a_site_switch_only_together_and_a_detached_switch_outlasts_its_leader() {
     let (west, east) = shared();
     let mut fleet = Fleet::start(1, 1);

@@ -10,6 +10,7 @@ use replisome_tests::groups::wait_for_state;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::wait;
+use scenario::scenario;
 
 /// A producer and a consumer group on a topic, all with one name.
 struct Service {
@@ -51,7 +52,7 @@ impl Service {
     }
 }
 
-#[test]
+#[scenario]
 fn three_services_move_one_by_one_and_one_moves_back() {
     let (west, east) = shared();
     let (here, at_west, at_east) = (Admin::new(west.bootstrap()), west.bootstrap(), east.bootstrap());
@@ -128,7 +129,7 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     assert_eq!(settings(), before);
 }
 
-#[test]
+#[scenario]
 fn a_repeated_switch_names_its_pause_if_records_have_arrived_since() {
     let ((west, east), topic) = (shared(), "switched-late");
     Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);

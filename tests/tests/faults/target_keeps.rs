@@ -13,6 +13,7 @@ use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::{Profile, Proxy};
 use replisome_tests::{contents, kafka_tools, wait};
+use scenario::scenario;
 use serde_json::Value;
 
 const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
@@ -175,7 +176,7 @@ fn a_reverse_route_leaves_the_original_as_it_was(fleet: &Fleet, east: &str) {
     fleet.ok(&words("route switch as-left-back"));
 }
 
-#[test]
+#[scenario]
 fn a_late_start_names_the_compacted_topics_that_it_cuts() {
     let (source, target) = shared();
     let [table, events, empty] = ["cuts-table", "cuts-events", "cuts-empty"];
@@ -204,7 +205,7 @@ fn a_late_start_names_the_compacted_topics_that_it_cuts() {
     wait_for_problems(&fleet, "cuts", &[]);
 }
 
-#[test]
+#[scenario]
 fn a_late_start_names_the_copy_of_a_topic_that_is_compacted_only_at_the_head_of_its_chain() {
     let (middle, tail) = shared();
     let head = KafkaCluster::start("chain-head", Options::default());

@@ -4,12 +4,13 @@ use replisome_tests::compare::assert_equal;
 use replisome_tests::contents;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
+use scenario::scenario;
 
 const TYPE: &str = "message.timestamp.type";
 const BEFORE: &str = "message.timestamp.before.max.ms";
 const STRICT: [(&str, &str); 2] = [(TYPE, "LogAppendTime"), (BEFORE, "60000")];
 
-#[test]
+#[scenario(in_ci)]
 fn the_settings_move_with_a_failover_and_with_each_kind_of_switch() {
     let topics @ [prepared, _] = ["clocked-prepared", "clocked-created"];
     let sites = Sites::start();
@@ -41,7 +42,7 @@ fn the_settings_move_with_a_failover_and_with_each_kind_of_switch() {
     assert_active(&sites, West, &topics);
 }
 
-#[test]
+#[scenario]
 fn the_end_of_a_rolling_switch_moves_them_except_into_a_topic_that_another_route_writes() {
     let [rolling, shared, other] = ["reclocked-rolling", "coclocked-shared", "coclocked-other"];
     let sites = Sites::start();

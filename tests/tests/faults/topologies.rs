@@ -5,6 +5,7 @@ use replisome_tests::fleet::{Fleet, Output, TIMEOUT};
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
 use replisome_tests::load::fill;
 use replisome_tests::wait;
+use scenario::scenario;
 use serde_json::json;
 
 /// A fleet with the clusters `a`, `b` and `c`.
@@ -89,7 +90,7 @@ fn count(cluster: &str, topic: &str) -> i64 {
     Admin::new(bootstrap(cluster)).offsets(topic, 0, false).1
 }
 
-#[test]
+#[scenario]
 fn no_source_of_an_aggregate_gets_the_records_of_another_without_consent() {
     create("a", "regions-all");
     create("b", "regions-all");
@@ -120,7 +121,7 @@ fn no_source_of_an_aggregate_gets_the_records_of_another_without_consent() {
     assert_eq!(count("b", "regions-all"), 15);
 }
 
-#[test]
+#[scenario]
 fn a_reverse_route_creates_no_topic_of_another_region() {
     create("a", "apart-a");
     create("b", "apart-b");
@@ -146,7 +147,7 @@ fn a_reverse_route_creates_no_topic_of_another_region() {
     assert_eq!(topics("b", "apart-"), ["apart-b", "apart-c", "apart-d", "apart-e"]);
 }
 
-#[test]
+#[scenario]
 fn a_reverse_route_leaves_the_own_topics_of_the_target_alone() {
     create("a", "tenant-app");
     create("a", "tenant-early");
@@ -181,7 +182,7 @@ fn a_reverse_route_leaves_the_own_topics_of_the_target_alone() {
     assert_eq!(topics("a", "tenant-"), ["tenant-app", "tenant-early", "tenant-new", "tenant-newer", "tenant-wanted"]);
 }
 
-#[test]
+#[scenario]
 fn the_copies_of_a_route_that_is_removed_at_once_are_neither_deleted_nor_reported() {
     let topic = "left-behind";
     create("a", topic);
@@ -200,7 +201,7 @@ fn the_copies_of_a_route_that_is_removed_at_once_are_neither_deleted_nor_reporte
     assert!(!status.to_string().contains("another producer"), "{status:#}");
 }
 
-#[test]
+#[scenario]
 fn a_chain_is_switched_from_its_start() {
     let topic = "relayed";
     create("a", topic);
@@ -223,7 +224,7 @@ fn a_chain_is_switched_from_its_start() {
     assert_eq!(["a", "b", "c"].map(|cluster| count(cluster, topic)), [61; 3]);
 }
 
-#[test]
+#[scenario]
 fn identical_offsets_allow_one_writer() {
     for topic in ["sole-kept", "sole-plain"] {
         create("a", topic);
@@ -249,7 +250,7 @@ fn identical_offsets_allow_one_writer() {
     assert!(waiting.to_string().contains("route ac already writes topic sole-late"), "{waiting}");
 }
 
-#[test]
+#[scenario]
 fn topics_of_one_cluster_are_aggregated_as_the_refusal_says() {
     create("a", "merged-1");
     create("a", "merged-2");

@@ -6,10 +6,11 @@ use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 const TOPIC: &str = "way-back";
 
-#[test]
+#[scenario]
 fn a_target_that_has_lost_the_originals_gets_all_records() {
     let (west, east) = shared();
     let at_west = Admin::new(west.bootstrap());
@@ -40,7 +41,7 @@ fn a_target_that_has_lost_the_originals_gets_all_records() {
     assert_all_arrive();
 }
 
-#[test]
+#[scenario]
 fn removed_and_excluded_topics_do_not_return_with_a_switch_back() {
     let topics @ [kept, removed, excluded] = ["unwanted-kept", "unwanted-removed", "unwanted-excluded"];
     let (west, east) = shared();

@@ -34,7 +34,6 @@ mod old_brokers;
 mod one_address;
 mod other_targets;
 mod previous_release;
-mod rebuilt_cluster;
 mod rolling;
 mod schema_evolution;
 mod stalls;

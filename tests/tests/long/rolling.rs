@@ -1,8 +1,5 @@
 //! Six producers and six groups move one by one to a cluster 60 ms away, while members of the fleet are killed.
 
-mod cancel;
-mod lost_sites;
-
 use std::time::{Duration, Instant};
 
 use replisome_tests::fleet::Fleet;

@@ -11,6 +11,7 @@ use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::wait_for_value;
 use replisome_tests::socket_client::{Operation, Resource};
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 use super::CLUSTERS;
 
@@ -24,7 +25,7 @@ fn lose_fleet(scene: &mut Scene, export: &str) -> String {
     format!("apply --file {}", scene.write_file(export))
 }
 
-#[test]
+#[scenario]
 fn each_planned_switch_opens_a_target_that_an_earlier_fleet_has_fenced() {
     each(&PLANNED_SWITCHES, |(name, flags)| {
         let mut scene = Scene::fenced(&CLUSTERS, &format!("inherited-{name}"));
@@ -40,7 +41,7 @@ fn each_planned_switch_opens_a_target_that_an_earlier_fleet_has_fenced() {
     });
 }
 
-#[test]
+#[scenario]
 fn each_planned_switch_stops_unless_the_applications_can_write_at_the_target() {
     let scene = &Scene::new(&CLUSTERS, "lockout");
     scene.client(East).deny_write("shop", &scene.topic);
@@ -61,7 +62,7 @@ fn each_planned_switch_stops_unless_the_applications_can_write_at_the_target() {
     scene.expect("route failover ROUTE", 0, &[denial]);
 }
 
-#[test]
+#[scenario]
 fn a_file_from_before_a_switch_closes_the_active_cluster_neither_by_the_fence_nor_by_copied_acls() {
     let mut scene = Scene::fenced(&CLUSTERS, "outdated");
     scene.assert_open(&[West]);
@@ -77,7 +78,7 @@ fn a_file_from_before_a_switch_closes_the_active_cluster_neither_by_the_fence_no
     scene.assert_open(&[East]);
 }
 
-#[test]
+#[scenario]
 fn a_route_with_swapped_clusters_gets_no_fence() {
     let scene = &Scene::new(&CLUSTERS, "swapped");
     Admin::new(scene.cluster(East).bootstrap()).create_topic(&scene.topic, 1, &[]);
@@ -96,7 +97,7 @@ fn a_route_with_swapped_clusters_gets_no_fence() {
     assert!(scene.write_with(&shop, &scene.topic));
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_rare_producer_keeps_the_fence_off_until_an_operator_denies_it() {
     let mut scene = Scene::new(&CLUSTERS, "rare");
     scene.add_route("");
@@ -123,7 +124,7 @@ fn a_rare_producer_keeps_the_fence_off_until_an_operator_denies_it() {
     assert_eq!(scene.denials(East), BTreeSet::new(), "the fence has taken them over");
 }
 
-#[test]
+#[scenario]
 fn a_topic_that_joins_later_stays_open_for_its_producers_under_each_leader() {
     let mut scene = Scene::fenced(&CLUSTERS, "joins");
     let at_east = producer(scene.cluster(East), "shop", &[]);
@@ -146,7 +147,7 @@ fn a_topic_that_joins_later_stays_open_for_its_producers_under_each_leader() {
     assert!(scene.write_with(&at_east, "joins-used"));
 }
 
-#[test]
+#[scenario]
 fn neither_the_copies_of_another_tool_nor_the_records_before_a_switch_keep_the_fence_off() {
     let scene = &Scene::new(&CLUSTERS, "unused");
     Admin::new(scene.cluster(East).bootstrap()).create_topic(&scene.topic, 1, &[]);

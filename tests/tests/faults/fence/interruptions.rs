@@ -13,6 +13,7 @@ use replisome_tests::process::Replisome;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 use super::CLUSTERS;
 
@@ -125,7 +126,7 @@ fn the_source_opens_again_after_a_late_record_a_lost_client_and_a_cancel() {
         _ = is_written.recv_timeout(TIMEOUT);
     });
     let mut client = pause(scene);
-    std::thread::scope(|scope| {
+    replisome_tests::threads::scope(|scope| {
         scope.spawn(move || {
             is_closing.recv_timeout(TIMEOUT).unwrap();
             scene.assert_open(&[West]);
@@ -155,7 +156,7 @@ fn the_source_opens_again_after_a_late_record_a_lost_client_and_a_cancel() {
     scene.wait_for_acknowledged(East, &[&scene.topic]);
 }
 
-#[test]
+#[scenario]
 fn a_switch_waits_for_a_transaction_that_can_commit_behind_the_fence() {
     let scene = &Scene::fenced(&CLUSTERS, "open");
     let mut client = pause(scene);

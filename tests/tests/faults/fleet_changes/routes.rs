@@ -9,6 +9,7 @@ use replisome_tests::fleet::{Fleet, TIMEOUT, Table};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
 const PARTITIONS: i32 = 2;
 /// Allows for the interval at which the leader notes stored offsets: once a minute.
@@ -78,7 +79,7 @@ fn copied(route: &str, topic: &str) -> (Fleet, String) {
     (fleet, group)
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_removed_route_loses_its_offsets_and_starts_again_under_the_same_name() {
     let (route, topic) = ("removed", "routes-removed");
     let (fleet, group) = copied(route, topic);
@@ -98,7 +99,7 @@ fn a_removed_route_loses_its_offsets_and_starts_again_under_the_same_name() {
     assert!(twice.values().all(|count| *count == 500), "from the first record on: {twice:?}");
 }
 
-#[test]
+#[scenario]
 fn a_topic_is_not_copied_back_to_where_it_comes_from() {
     let topic = "routes-opposite";
     let (fleet, _) = copied("there", topic);
@@ -114,7 +115,7 @@ fn a_topic_is_not_copied_back_to_where_it_comes_from() {
     assert!((0..PARTITIONS).all(|partition| at_source.offsets(topic, partition, false).1 == 500));
 }
 
-#[test]
+#[scenario]
 fn kept_offsets_are_used_only_with_continue() {
     let (route, topic) = ("kept", "routes-kept");
     let (fleet, group) = copied(route, topic);
@@ -142,7 +143,7 @@ fn kept_offsets_are_used_only_with_continue() {
     assert_equal_hashes(&expected, &found);
 }
 
-#[test]
+#[scenario]
 fn a_held_partition_continues_from_an_offset_that_an_operator_sets() {
     let (route, topic) = ("cut", "routes-cut");
     let (fleet, group) = copied(route, topic);
@@ -171,7 +172,7 @@ fn a_held_partition_continues_from_an_offset_that_an_operator_sets() {
     assert!(contents::counts(&found).values().all(|count| *count == 540), "500 before and 40 after the gap: {found:?}");
 }
 
-#[test]
+#[scenario]
 fn a_paused_partition_with_an_expired_offset_continues_from_the_recorded_copy() {
     let (route, topic) = ("forgotten", "routes-forgotten");
     let (fleet, group) = copied(route, topic);
@@ -196,7 +197,7 @@ fn a_paused_partition_with_an_expired_offset_continues_from_the_recorded_copy() 
     assert_equal_hashes(&expected, &found);
 }
 
-#[test]
+#[scenario]
 fn two_fleets_with_the_same_names_on_the_same_clusters_do_not_interfere() {
     let (source, target) = shared();
     let route = "twins";

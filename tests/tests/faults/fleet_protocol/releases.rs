@@ -7,6 +7,7 @@ use replisome_tests::fleet::wire::{self, Attached, FakeWorker};
 use replisome_tests::fleet::{Fleet, Place, TIMEOUT, Table};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
+use scenario::scenario;
 
 const PARTITIONS: i32 = 4;
 const RECORDS: usize = 100;
@@ -79,7 +80,7 @@ impl Scene {
     }
 }
 
-#[test]
+#[scenario]
 fn a_release_whose_confirmation_was_lost_is_confirmed_by_the_next_inventory() {
     let scene = Scene::new("release-lost");
     scene.assert_still_releasing();
@@ -94,7 +95,7 @@ fn a_release_whose_confirmation_was_lost_is_confirmed_by_the_next_inventory() {
     drop(again);
 }
 
-#[test]
+#[scenario]
 fn the_next_leader_completes_a_move_if_the_leader_dies_after_the_release() {
     let mut scene = Scene::new("release-leader");
     scene.assert_still_releasing();

@@ -4,11 +4,12 @@ use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::produce::Producer;
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
+use scenario::scenario;
 use serde_json::json;
 
 use super::{ALL, home};
 
-#[test]
+#[scenario]
 fn an_inexact_move_needs_consent_and_a_streams_application_takes_its_topics_along() {
     let [orders, repartition, changelog] =
         ["crossed-orders", "crossed-app-key-repartition", "crossed-app-sum-changelog"];

@@ -3,6 +3,7 @@
 use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
+use scenario::scenario;
 
 use super::{ALL, home};
 
@@ -14,7 +15,7 @@ fn fail_over_on_terminal(sites: &Sites, answer: &str, code: i32) -> String {
     sites.fleet.answer_on_terminal("route switch r --now", QUESTION, answer, code)
 }
 
-#[test]
+#[scenario]
 fn a_failback_stops_for_a_group_that_would_read_recovered_records() {
     let topic = "laggard-orders";
     let [slow, running, replaying] = ["laggard-slow", "laggard-running", "laggard-replaying"];

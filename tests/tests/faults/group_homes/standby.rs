@@ -5,6 +5,7 @@ use std::time::Duration;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
 use replisome_tests::{kafka_tools, wait};
+use scenario::scenario;
 use serde_json::json;
 
 use super::{ALL, home};
@@ -26,7 +27,7 @@ fn offsets(sites: &Sites, group: &str, topic: &str) -> [i64; 2] {
     Side::BOTH.map(|side| sites.offset(side, group, topic).expect("a committed offset"))
 }
 
-#[test]
+#[scenario]
 fn commits_at_the_standby_move_no_group_until_an_operator_chooses() {
     let topic = "drilled-orders";
     let groups @ [started, split, tested] = ["drilled-started", "drilled-split", "drilled-tested"];
@@ -73,7 +74,7 @@ fn commits_at_the_standby_move_no_group_until_an_operator_chooses() {
     sites.wait_for_no_finding(tested);
 }
 
-#[test]
+#[scenario]
 fn resets_and_deletions_follow_only_while_the_commit_at_the_standby_is_known() {
     let topic = "replayed-orders";
     let groups @ [reset, deleted, late_reset, late_deleted] =

@@ -1,16 +1,15 @@
 //! A move waits until the group has really stopped.
 
-use std::thread;
 use std::time::Duration;
 
-use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
-use rdkafka::producer::{BaseProducer, Producer};
-use rdkafka::{Offset, TopicPartitionList};
+use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::client_config;
 use replisome_tests::fleet::TIMEOUT;
+use replisome_tests::produce::Producer;
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::Sites;
-use replisome_tests::wait;
+use replisome_tests::{consumer, wait};
+use scenario::scenario;
 
 use super::move_exactly;
 use super::standby::synced;
@@ -44,25 +43,20 @@ fn lingering_members_are_named_and_removed_and_a_running_one_keeps_its_group() {
     drop(member);
 }
 
-#[test]
+#[scenario]
 fn a_busy_member_is_not_removed_and_verify_fails_for_what_is_written_after_the_switch() {
     let topic = "busy-orders";
     let group = "busy-job";
     let sites = synced("busy", &[group]);
-    let mut config = client_config(sites.bootstrap(West));
-    config.set("group.id", group).set("enable.auto.commit", "false");
-    let consumer: BaseConsumer = config.create().expect("create a consumer");
-    consumer.subscribe(&[topic]).expect("subscribe");
-    wait::until_true("it reads", TIMEOUT, || matches!(consumer.poll(Duration::from_millis(100)), Some(Ok(_))));
+    let mut consumer = consumer::subscribe(sites.bootstrap(West), group, topic);
+    wait::until_true("it reads", TIMEOUT, || consumer.poll(Duration::from_millis(100)).is_some());
     let commit = |offset: i64| {
-        let mut offsets = TopicPartitionList::new();
-        offsets.add_partition_offset(topic, 0, Offset::Offset(1_000 + offset)).expect("a valid offset");
-        consumer.commit(&offsets, CommitMode::Sync).expect("it is still a member");
+        consumer.commit(&[(0, 1_000 + offset)].into());
         sites.wait_for_offset(East, group, topic, Some(offset));
     };
     commit(110);
     // It works on its records without a poll.
-    thread::sleep(Duration::from_secs(10));
+    wait::pass(Duration::from_secs(10));
     commit(120);
     sites.expect(&format!("group move {group} --to east --remove-members --wait 6s"), 7, &["may be busy"]);
     commit(130);
@@ -78,31 +72,24 @@ fn a_busy_member_is_not_removed_and_verify_fails_for_what_is_written_after_the_s
     sites.ok("verify r");
 }
 
-#[test]
+#[scenario(in_ci)]
 fn a_move_and_a_switch_wait_for_the_offsets_of_an_unfinished_transaction() {
     let topic = "unfinished-orders";
     let group = "unfinished-job";
     let sites = synced("unfinished", &[group]);
-    let mut config = client_config(sites.bootstrap(West));
-    let consumer: BaseConsumer = config.clone().set("group.id", group).create().expect("create a consumer");
-    config.set("transactional.id", group).set("transaction.timeout.ms", "300000");
-    let producer: BaseProducer = config.create().expect("create a producer");
-    producer.init_transactions(TIMEOUT).expect("get a producer id");
-    producer.begin_transaction().expect("begin");
-    let mut offsets = TopicPartitionList::new();
-    offsets.add_partition_offset(topic, 0, Offset::Offset(1_190)).expect("a valid offset");
-    let metadata = consumer.group_metadata().expect("it has a group");
-    producer.send_offsets_to_transaction(&offsets, &metadata, TIMEOUT).expect("send the offsets");
+    let producer = Producer::transactional(sites.bootstrap(West), group);
+    producer.begin();
+    producer.send_offset(group, topic, 0, 1_190);
 
     sites.expect(&format!("group move {group} --to east --timeout 1s"), 7, &["unfinished transaction"]);
     let refused = sites.run("route switch r --wait 8s");
     assert!(refused.code != 0 && refused.contains("unfinished transaction"), "{refused}");
-    producer.commit_transaction(TIMEOUT).expect("commit");
+    producer.commit();
     move_exactly(&sites, group, East);
     assert_eq!(sites.offset(East, group, topic), Some(190));
 }
 
-#[test]
+#[scenario]
 fn a_job_that_commits_with_its_checkpoints_runs_until_one_is_overdue() {
     const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(15);
     let topic = "checkpointed-orders";

@@ -2,6 +2,7 @@
 
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
+use scenario::scenario;
 
 use super::ALL;
 
@@ -20,7 +21,7 @@ fn topics(sites: &Sites, route: &str) -> Vec<String> {
     rows.as_array().into_iter().flatten().filter_map(|row| Some(row["topic"].as_str()?.to_owned())).collect()
 }
 
-#[test]
+#[scenario]
 fn groups_and_streams_topics_follow_a_switch_and_a_failover_without_a_flag() {
     let [orders, changelog, excluded, unrelated] =
         ["plain-orders", "plain-app-sum-changelog", "plain-app-big-changelog", "plain-other-sum-changelog"];
@@ -60,7 +61,7 @@ fn groups_and_streams_topics_follow_a_switch_and_a_failover_without_a_flag() {
     sites.wait_for_records(East, changelog, &state);
 }
 
-#[test]
+#[scenario]
 fn a_group_of_the_target_with_the_same_name_keeps_its_offsets() {
     let topic = "twin-orders";
     let groups @ [behind, ahead, equal, later, kept] =
@@ -98,7 +99,7 @@ fn a_group_of_the_target_with_the_same_name_keeps_its_offsets() {
     wait_until_ready(&sites);
 }
 
-#[test]
+#[scenario]
 fn a_group_that_is_left_out_stops_a_switch_and_an_inexact_one_stays_at_its_end() {
     let topic = "rest-orders";
     let [named, forgotten] = ["rest-named", "rest-forgotten"];
@@ -130,7 +131,7 @@ fn a_group_that_is_left_out_stops_a_switch_and_an_inexact_one_stays_at_its_end()
     sites.assert_all_once(forgotten, topic, &read);
 }
 
-#[test]
+#[scenario]
 fn a_group_of_other_routes_in_both_directions_stops_no_switch() {
     let sites = Sites::start();
     let [mine, theirs] = ["apart-mine", "apart-theirs"];

@@ -3,6 +3,7 @@
 use replisome_tests::groups::FROZEN;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
+use scenario::scenario;
 use serde_json::json;
 
 use super::{ALL, home, move_exactly};
@@ -16,7 +17,7 @@ fn assert_nothing_unread(sites: &Sites, side: Side, group: &str, topics: &[&str]
     }
 }
 
-#[test]
+#[scenario]
 fn a_group_of_two_routes_moves_in_each_stage_and_otherwise_with_its_last_topic() {
     let topics @ [first, second] = ["wave1-orders", "wave2-orders"];
     let groups @ [mover, resting] = ["waves-mover", "waves-resting"];
@@ -54,7 +55,7 @@ fn a_group_of_two_routes_moves_in_each_stage_and_otherwise_with_its_last_topic()
     groups.iter().for_each(|group| assert_nothing_unread(&sites, East, group, &topics));
 }
 
-#[test]
+#[scenario]
 fn jobs_that_rest_during_a_cancel_or_the_end_take_their_last_run_along() {
     let topic = "rested-orders";
     let [job, new, both] = ["rested-job", "rested-new", "rested-both"];
@@ -96,7 +97,7 @@ fn jobs_that_rest_during_a_cancel_or_the_end_take_their_last_run_along() {
     sites.wait_for_no_finding("rested-");
 }
 
-#[test]
+#[scenario]
 fn groups_keep_their_homes_when_their_topic_joins_a_rolling_switch_from_the_target() {
     let [topic, group, mover] = ["joined-retries", "joined-reader", "joined-mover"];
     let mut sites = Sites::start();
@@ -137,7 +138,7 @@ fn groups_keep_their_homes_when_their_topic_joins_a_rolling_switch_from_the_targ
     assert_eq!([group, mover].map(|group| home(&sites, "r", group)), ["west", "west"]);
 }
 
-#[test]
+#[scenario]
 fn a_move_is_not_exact_until_each_topic_and_partition_of_the_group_is_copied() {
     let topics @ [copied, late] = ["partly-orders", "partlylate-orders"];
     let group = "partly-reader";
@@ -176,7 +177,7 @@ fn a_move_is_not_exact_until_each_topic_and_partition_of_the_group_is_copied() {
     assert_eq!(sites.offset(East, group, new), Some(4));
 }
 
-#[test]
+#[scenario]
 fn a_group_moves_between_two_opposite_routes_with_prefixes() {
     let topic = "prefixed-orders";
     let [at_east, at_west] = ["west.prefixed-orders", "east.prefixed-orders"];

@@ -3,9 +3,10 @@
 use replisome_tests::groups::FROZEN;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
+use scenario::scenario;
 use serde_json::json;
 
-#[test]
+#[scenario]
 fn a_cancel_takes_along_what_began_at_the_target_or_stops() {
     let topics @ [orders, table, empty, used, shared, new_table] =
         ["recalled-orders", "recalled-table", "recalled-empty", "recalled-used", "recalled-shared", "recalled-state"];

@@ -4,8 +4,9 @@ use replisome_tests::load::numbered;
 use replisome_tests::produce::Producer;
 use replisome_tests::sites::Side::West;
 use replisome_tests::sites::{Sites, wait_for_value};
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn producer_ids_are_found_before_transaction_markers() {
     let sites = Sites::start();
     let topic = "ends-marked-orders";

@@ -1,8 +1,9 @@
 //! `--schemas check` reports, and writes nothing.
 
 use super::*;
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn plan_status_and_switch_name_missing_and_different_ids_and_nothing_is_written() {
     let setup = Setup::start("schemas-check");
     let Setup { topic, subject, fleet, west, east } = &setup;

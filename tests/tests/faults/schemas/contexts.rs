@@ -1,12 +1,13 @@
 //! An id means what the consumers of its topic get, also where a registry has contexts.
 
 use replisome_tests::fleet::run_cli;
+use scenario::scenario;
 
 use super::*;
 
 const TEAM: &str = "--schema-context .team:.team";
 
-#[test]
+#[scenario]
 fn a_topic_with_its_subject_in_another_context_is_held_until_the_route_names_it() {
     let setup = Setup::start("schemas-team");
     let Setup { topic, fleet, east, .. } = &setup;
@@ -56,7 +57,7 @@ fn verify_finds_the_copies_of_a_worker_that_looks_ids_up_without_their_subject()
     assert!(verified.json()["differences"].to_string().contains(topic), "{verified}");
 }
 
-#[test]
+#[scenario]
 fn contexts_of_the_target_that_mislead_consumers_are_reported() {
     let setup = Setup::start("schemas-strategy");
     let Setup { topic, subject, west, east, .. } = &setup;
@@ -82,7 +83,7 @@ fn contexts_of_the_target_that_mislead_consumers_are_reported() {
     setup.wait_for_output(&[&plan[..], &["--schemas", "check"]].concat(), &["means another schema"]);
 }
 
-#[test]
+#[scenario]
 fn dead_letters_that_consumers_cannot_decode_in_a_context_stop_the_switch() {
     let setup = Setup::start("schemas-undeliverable");
     let Setup { topic, subject, fleet, west, east } = &setup;

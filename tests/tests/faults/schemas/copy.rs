@@ -4,6 +4,7 @@ use replisome_tests::groups::wait_for_offsets;
 use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::KafkaCluster;
 use replisome_tests::schema_registry::{Apicurio, Fault, contract};
+use scenario::scenario;
 
 use super::*;
 
@@ -62,7 +63,7 @@ fn a_switch_makes_the_target_writable_and_new_schemas_come_back_with_identical_o
     assert_eq!(describe(&east.registry, subject), describe(&west.registry, subject));
 }
 
-#[test]
+#[scenario]
 fn conflicting_ids_are_refused_and_a_context_takes_them_in_both_directions() {
     let setup = Setup::start("schemas-context").with_conflicting_ids();
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -86,7 +87,7 @@ fn conflicting_ids_are_refused_and_a_context_takes_them_in_both_directions() {
     assert_equal(&east.read(topic), &west.read(topic));
 }
 
-#[test]
+#[scenario]
 fn a_soft_deleted_version_of_the_target_is_neither_overwritten_nor_erased() {
     let setup = Setup::start("schemas-taken");
     let Setup { topic, subject, west, east, .. } = &setup;
@@ -116,7 +117,7 @@ fn a_soft_deleted_version_of_the_target_is_neither_overwritten_nor_erased() {
     setup.assert_same_meaning(topic);
 }
 
-#[test]
+#[scenario]
 fn no_record_is_copied_if_the_registry_accepts_an_import_but_assigns_its_own_id() {
     let setup = Setup::start_as("schemas-renumbered", [Variant::Confluent; 2]);
     let Setup { topic, west, east, .. } = &setup;
@@ -161,7 +162,7 @@ fn apicurio_is_refused_before_any_write_works_with_translate_and_keeps_the_contr
     contract::assert_kept(&apicurio, "apicurio");
 }
 
-#[test]
+#[scenario]
 fn a_new_leader_copies_schemas_and_fails_over_without_the_source_registry() {
     let mut setup = Setup::with_fleet("schemas-election", Fleet::start(3, 1));
     setup.evolve(&setup.west, "First");
@@ -219,7 +220,7 @@ fn compressed_records(cluster: &KafkaCluster, topic: &str) -> Vec<u8> {
     segment.split_off(BATCH_HEADER_BYTES)
 }
 
-#[test]
+#[scenario]
 fn a_switched_topic_and_a_removed_route_end_only_their_own_import_mode() {
     let setup = Setup::start("schemas-release");
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -238,7 +239,7 @@ fn a_switched_topic_and_a_removed_route_end_only_their_own_import_mode() {
     wait::until_true("the other subject is writable", TIMEOUT, || east.registry.mode(staying) == "READWRITE");
 }
 
-#[test]
+#[scenario]
 fn stranded_records_are_recovered_with_their_schema_although_its_id_is_taken() {
     let setup = Setup::start("schemas-stranded");
     let Setup { topic, fleet, west, east, .. } = &setup;

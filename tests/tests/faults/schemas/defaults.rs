@@ -1,6 +1,7 @@
 //! What a route does about two registries without `--schemas`.
 
 use replisome_tests::fleet::{Output, words};
+use scenario::scenario;
 
 use super::Setup;
 
@@ -9,7 +10,7 @@ fn add(setup: &Setup, flags: &str) -> Output {
     setup.fleet.cli(&words(format!("route add {topic} --source west --target east --include {topic} {flags}").trim()))
 }
 
-#[test]
+#[scenario]
 fn free_ids_are_copied() {
     let setup = Setup::start("schemadefault-free");
     setup.evolve(&setup.west, "Payment");
@@ -18,7 +19,7 @@ fn free_ids_are_copied() {
     setup.assert_same_meaning(setup.topic);
 }
 
-#[test]
+#[scenario]
 fn an_id_with_another_meaning_needs_a_choice() {
     let setup = Setup::start("schemadefault-taken").with_conflicting_ids();
     setup.evolve(&setup.west, "Payment");
@@ -29,7 +30,7 @@ fn an_id_with_another_meaning_needs_a_choice() {
     setup.fleet.cli(&["route", "switch", setup.topic, "--dry-run"]).expect(0, &[]);
 }
 
-#[test]
+#[scenario]
 fn a_switch_compares_registries_that_the_route_has_never_known() {
     let setup = Setup::start("schemadefault-later").with_conflicting_ids();
     setup.evolve(&setup.west, "Payment");

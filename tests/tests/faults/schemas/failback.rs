@@ -3,10 +3,11 @@
 use std::net::TcpListener;
 
 use replisome_tests::scratch::Scratch;
+use scenario::scenario;
 
 use super::*;
 
-#[test]
+#[scenario]
 fn new_schemas_return_although_the_first_source_has_their_ids() {
     let setup = Setup::start("schemas-failback");
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -85,7 +86,7 @@ fn notes_a_slow_registry_in_one_sentence(fleet: &Fleet, topic: &str) {
     added.expect(0, &["not fully checked yet (", "schema registry"]);
 }
 
-#[test]
+#[scenario]
 fn a_first_source_with_fixed_modes_holds_a_new_schema_with_a_remedy_that_works() {
     let setup = Setup::start_as("schemas-fixed", [Variant::Confluent; 2]);
     let Setup { topic, fleet, west, east, .. } = &setup;

@@ -1,10 +1,11 @@
 //! A record waits for its schema. Other partitions continue.
 
 use replisome_tests::schema_registry::Fault;
+use scenario::scenario;
 
 use super::*;
 
-#[test]
+#[scenario]
 fn an_unknown_id_holds_its_partition_until_it_is_registered_or_ignored() {
     let setup = Setup::start("schemas-unknown").with_conflicting_ids();
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -32,7 +33,7 @@ fn a_failing_registry_holds_only_new_ids_with_copy() {
     hold_and_resume(&Setup::start("schemas-outage-copy"), "copy", [Fault::Down, Fault::EndlessResponse]);
 }
 
-#[test]
+#[scenario]
 fn a_failing_registry_holds_only_new_ids_with_translate() {
     let setup = Setup::start("schemas-outage-translate").with_conflicting_ids();
     hold_and_resume(&setup, "translate", [Fault::ProxyNotFound, Fault::StoreError]);
@@ -58,7 +59,7 @@ fn hold_and_resume(setup: &Setup, schemas: &str, faults: [Fault; 2]) {
     setup.assert_same_meaning(topic);
 }
 
-#[test]
+#[scenario]
 fn binary_data_that_looks_like_an_id_is_never_rewritten() {
     let setup = Setup::start("schemas-binary").with_conflicting_ids();
     let Setup { topic, fleet, west, east, .. } = &setup;
@@ -72,7 +73,7 @@ fn binary_data_that_looks_like_an_id_is_never_rewritten() {
     assert_eq!(east.registry.writes(), [""; 0]);
 }
 
-#[test]
+#[scenario]
 fn numbers_keep_their_values_beside_subjects_of_record_names() {
     let setup = Setup::start("schemas-numbers").with_conflicting_ids();
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -113,7 +114,7 @@ fn numbers_keep_their_values_beside_subjects_of_record_names() {
     fleet.cli(&["verify", "--route", topic]).expect(1, &[buyers.as_str(), "--schema-topics"]);
 }
 
-#[test]
+#[scenario]
 fn an_id_that_the_source_gives_to_another_schema_holds_its_partition() {
     let setup = Setup::start("schemas-reassigned").with_conflicting_ids();
     let Setup { topic, subject, fleet, west, .. } = &setup;

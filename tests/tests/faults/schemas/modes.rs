@@ -1,10 +1,11 @@
 //! No subject stays in IMPORT mode.
 
 use replisome_tests::schema_registry::Fault;
+use scenario::scenario;
 
 use super::*;
 
-#[test]
+#[scenario]
 fn import_modes_end_after_a_crash_and_after_a_removal_with_an_outage_and_an_election() {
     let mut setup = Setup::with_fleet("schemas-modes", Fleet::start(3, 1));
     let Setup { topic, subject, fleet, west, east } = &setup;

@@ -1,13 +1,14 @@
 //! Which bytes of a record are a schema id, and which of them change.
 
 use super::*;
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn tombstones_short_values_and_integer_keys_are_unchanged_with_translate() {
     copy_records_without_ids("schemas-unframed-translate", "translate");
 }
 
-#[test]
+#[scenario]
 fn tombstones_short_values_and_integer_keys_are_unchanged_with_copy() {
     copy_records_without_ids("schemas-unframed-copy", "copy");
 }
@@ -37,7 +38,7 @@ fn copy_records_without_ids(topic: &'static str, schemas: &str) {
     assert!(west.registry.request_count() < 1_000, "{} requests", west.registry.request_count());
 }
 
-#[test]
+#[scenario]
 fn the_first_switch_copies_a_new_key_schema_among_binary_keys_and_a_new_alias() {
     let setup = Setup::start("schemas-passed-keys");
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -55,7 +56,7 @@ fn the_first_switch_copies_a_new_key_schema_among_binary_keys_and_a_new_alias() 
     assert_eq!(east.registry.look_up_as_producer(subject, &json!({"schema": avro("Sale")})), Ok(sale));
 }
 
-#[test]
+#[scenario]
 fn keys_keep_their_bytes_with_a_warning() {
     let setup = Setup::start("schemas-kept-keys").with_conflicting_ids();
     let topic = setup.topic;
@@ -68,7 +69,7 @@ fn keys_keep_their_bytes_with_a_warning() {
     }
 }
 
-#[test]
+#[scenario]
 fn translated_keys_stay_in_their_partition_and_tombstones_get_the_same_key() {
     let setup = Setup::start("schemas-new-keys").with_conflicting_ids();
     let Setup { topic, west, east, .. } = &setup;
@@ -81,7 +82,7 @@ fn translated_keys_stay_in_their_partition_and_tombstones_get_the_same_key() {
     setup.assert_verified();
 }
 
-#[test]
+#[scenario]
 fn an_id_in_a_header_wins_over_the_prefix() {
     let setup = Setup::start("schemas-headers").with_conflicting_ids();
     let Setup { topic, subject, west, east, .. } = &setup;

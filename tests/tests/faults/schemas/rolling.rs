@@ -3,6 +3,7 @@
 use replisome_tests::fleet::{items, words};
 use replisome_tests::groups::FROZEN;
 use replisome_tests::schema_registry::Fault;
+use scenario::scenario;
 
 use super::*;
 
@@ -10,7 +11,7 @@ use super::*;
 const NOT_PERMITTED: u16 = 42205;
 const RECORD_NAME: &str = "shop.Refund";
 
-#[test]
+#[scenario]
 fn one_registry_assigns_ids_through_switches_of_a_table_a_cancel_and_the_end() {
     let setup = Setup::start("schemas-rolling");
     let Setup { topic, subject, west, east, .. } = &setup;
@@ -65,7 +66,7 @@ fn one_registry_assigns_ids_through_switches_of_a_table_a_cancel_and_the_end() {
     wait_for_mode(west, &subjects, "READWRITE");
 }
 
-#[test]
+#[scenario]
 fn one_registry_assigns_ids_through_a_new_topic_elections_and_a_failover() {
     let mut setup = Setup::start("schemas-elected");
     let Setup { topic, subject, west, east, .. } = &setup;
@@ -108,7 +109,7 @@ fn one_registry_assigns_ids_through_a_new_topic_elections_and_a_failover() {
     evolve_all(&setup.east, &setup.west, subjects, "FailedOver");
 }
 
-#[test]
+#[scenario]
 fn two_writable_registries_are_named_at_the_start_and_their_conflict_has_a_way_out() {
     let setup = Setup::start("schemas-writable");
     let Setup { topic, subject, west, east, .. } = &setup;
@@ -138,7 +139,7 @@ fn two_writable_registries_are_named_at_the_start_and_their_conflict_has_a_way_o
     run(&setup, "route update ROUTE --schemas translate").expect(0, &[]);
 }
 
-#[test]
+#[scenario]
 fn an_id_that_another_application_takes_at_the_target_holds_records_until_the_cancel() {
     let setup = Setup::start("schemas-taken");
     let Setup { topic, west, east, .. } = &setup;
@@ -156,7 +157,7 @@ fn an_id_that_another_application_takes_at_the_target_holds_records_until_the_ca
     setup.assert_same_meaning(topic);
 }
 
-#[test]
+#[scenario]
 fn a_rolling_switch_that_has_begun_with_check_can_get_copy() {
     let setup = Setup::start("schemas-late-copy");
     let Setup { topic, subject, west, east, .. } = &setup;

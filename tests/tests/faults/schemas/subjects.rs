@@ -1,9 +1,10 @@
 //! Which subjects and versions reach the target.
 
 use super::*;
+use scenario::scenario;
 
 /// See OneCricketeer/schema-registry-transfer-smt#12.
-#[test]
+#[scenario]
 fn versions_keep_their_order_if_records_use_the_newest_first() {
     let setup = Setup::start("schemas-order").with_conflicting_ids();
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -19,7 +20,7 @@ fn versions_keep_their_order_if_records_use_the_newest_first() {
     assert_eq!(latest["schema"], json!(west.registry.schema(new)));
 }
 
-#[test]
+#[scenario]
 fn a_history_that_the_compatibility_level_no_longer_allows_is_registered() {
     let setup = Setup::start("schemas-history").with_conflicting_ids();
     let Setup { topic, subject, west, east, .. } = &setup;
@@ -36,7 +37,7 @@ fn a_history_that_the_compatibility_level_no_longer_allows_is_registered() {
 }
 
 /// See OneCricketeer/schema-registry-transfer-smt#29.
-#[test]
+#[scenario]
 fn subjects_of_record_names_keep_their_names_and_references_get_the_versions_of_the_target() {
     let setup = Setup::start("schemas-names").with_conflicting_ids();
     let Setup { topic, west, east, .. } = &setup;
@@ -55,7 +56,7 @@ fn subjects_of_record_names_keep_their_names_and_references_get_the_versions_of_
     assert_eq!(east.registry.get(&format!("/subjects/dr.{topic}-value/versions")), None);
 }
 
-#[test]
+#[scenario]
 fn without_controllers_a_worker_copies_a_deleted_subject_with_a_deleted_reference() {
     for (topic, schemas) in [("schemas-alone-copy", "copy"), ("schemas-alone-translate", "translate")] {
         let mut setup = Setup::start(topic);
@@ -76,7 +77,7 @@ fn without_controllers_a_worker_copies_a_deleted_subject_with_a_deleted_referenc
 }
 
 /// See tchiotludo/akhq#1022.
-#[test]
+#[scenario]
 fn a_dead_letter_topic_uses_the_subject_of_another_topic_once_that_is_named() {
     let setup = Setup::start("schemas-dead-letters").with_conflicting_ids();
     let Setup { topic, fleet, west, .. } = &setup;
@@ -90,7 +91,7 @@ fn a_dead_letter_topic_uses_the_subject_of_another_topic_once_that_is_named() {
 }
 
 /// See redpanda-data/connect#4734.
-#[test]
+#[scenario]
 fn a_schema_that_many_subjects_share_needs_a_linear_number_of_requests() {
     const SUBJECTS: usize = 200;
     let setup = Setup::start("schemas-shared");
@@ -108,7 +109,7 @@ fn a_schema_that_many_subjects_share_needs_a_linear_number_of_requests() {
     assert!(requests < 40 * SUBJECTS, "{requests} requests");
 }
 
-#[test]
+#[scenario]
 fn a_switch_needs_the_association_and_then_leaves_the_source_alone() {
     let setup = Setup::start("schemas-associated").with_conflicting_ids();
     let Setup { topic, fleet, west, east, .. } = &setup;

@@ -1,10 +1,11 @@
 //! Compacted topics whose keys have other schema ids at the target.
 
 use super::*;
+use scenario::scenario;
 
 const COMPACTED: &[(&str, &str)] = &[("cleanup.policy", "compact")];
 
-#[test]
+#[scenario]
 fn a_table_that_would_break_is_refused_or_held_and_stops_the_switch() {
     let setup = Setup::start("schemas-tables").with_conflicting_ids();
     let Setup { fleet, west, east, .. } = &setup;

@@ -4,6 +4,7 @@ use replisome_tests::audit::Audit;
 use replisome_tests::groups::{FROZEN, next_record};
 use replisome_tests::identical::EAGER;
 use replisome_tests::schema_registry::Fault;
+use scenario::scenario;
 
 use super::*;
 
@@ -42,12 +43,12 @@ fn the_audit_finds_translated_records_equal() {
     audit.stop_without_alarm();
 }
 
-#[test]
+#[scenario]
 fn a_filter_works_with_translate() {
     copy_with_filter(Setup::start("schemas-filter-translate").with_conflicting_ids(), "translate");
 }
 
-#[test]
+#[scenario]
 fn a_filter_works_with_copy() {
     copy_with_filter(Setup::start("schemas-filter-copy"), "copy");
 }
@@ -69,7 +70,7 @@ fn copy_with_filter(mut setup: Setup, schemas: &str) {
     setup.assert_verified();
 }
 
-#[test]
+#[scenario]
 fn with_provenance_both_sites_get_each_record_and_each_version_once() {
     let mut setup = Setup::start("schemas-both-ways").with_conflicting_ids();
     let topic = setup.topic;
@@ -92,7 +93,7 @@ fn with_provenance_both_sites_get_each_record_and_each_version_once() {
     setup.assert_verified();
 }
 
-#[test]
+#[scenario(in_ci)]
 fn groups_and_a_failover_need_no_source_registry_even_with_a_new_leader() {
     let mut setup = Setup::start("schemas-failover").with_conflicting_ids();
     setup.evolve(&setup.west, "First");

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use replisome_tests::schema_registry::Fault;
+use scenario::scenario;
 
 use super::*;
 
 const CODE: &str = "wrong-schema-ids";
 
-#[test]
+#[scenario]
 fn a_target_that_was_wiped_while_the_fleet_was_down_stops_the_switch_until_the_copies_expire_or_are_dismissed() {
     let mut setup = Setup::start("schemas-wiped-ids").with_conflicting_ids();
     let topic = setup.topic;
@@ -46,7 +47,7 @@ fn a_target_that_was_wiped_while_the_fleet_was_down_stops_the_switch_until_the_c
     setup.fleet.ok(&["route", "switch", topic]);
 }
 
-#[test]
+#[scenario]
 fn a_late_translation_is_a_problem_only_if_earlier_ids_are_wrong_and_so_is_a_reassigned_id() {
     let setup = Setup::start("schemas-belated");
     let Setup { fleet, west, east, .. } = &setup;
@@ -96,7 +97,7 @@ fn a_late_translation_is_a_problem_only_if_earlier_ids_are_wrong_and_so_is_a_rea
     wait_for_wrong_topics(fleet, &[valid, wrong, keys]);
 }
 
-#[test]
+#[scenario]
 fn a_wiped_target_heals_with_copy_and_with_translate_one_lost_id_stops_the_next_switch() {
     let setup = Setup::start("schemas-healing");
     let id = setup.evolve(&setup.west, "A");

@@ -4,17 +4,18 @@ use replisome_tests::fleet::Fleet;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Client, Difference, Sites};
+use scenario::scenario;
 
 const TOPIC: &str = "site-orders";
 const RECOVERED: &str = "site-orders.recovered";
 const PARTITIONS: i32 = 3;
 
-#[test]
+#[scenario]
 fn each_record_exists_once_after_the_source_is_lost() {
     lose(West, "route switch r --now");
 }
 
-#[test]
+#[scenario]
 fn each_record_exists_once_after_the_target_is_lost() {
     lose(East, "route switch r --cancel --now");
 }

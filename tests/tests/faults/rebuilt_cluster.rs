@@ -6,8 +6,9 @@ use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::load::fill;
 use replisome_tests::{contents, wait};
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn the_way_back_to_a_rebuilt_cluster_copies_all_records() {
     let (west, east) = KafkaCluster::start_pair("rebuilt", Options::default());
     Admin::new(west.bootstrap()).create_topic("orders", 1, &[]);

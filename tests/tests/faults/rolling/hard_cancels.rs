@@ -6,8 +6,9 @@ use replisome_tests::groups::FROZEN;
 use replisome_tests::produce::Producer;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::Sites;
+use scenario::scenario;
 
-#[test]
+#[scenario]
 fn a_cancel_names_the_remedy_for_a_renamed_topic_and_for_missing_partitions() {
     let topics @ [orders, empty, new] = ["regrown-orders", "regrown-empty", "regrown-new"];
     let mut sites = Sites::start();
@@ -40,7 +41,7 @@ fn a_cancel_names_the_remedy_for_a_renamed_topic_and_for_missing_partitions() {
     }
 }
 
-#[test]
+#[scenario]
 fn internal_topics_move_back_and_forth_and_a_cancel_leaves_what_was_switched_before() {
     let [orders, early] = ["shuttled-orders", "shuttled-early"];
     let internal @ [changelog, repartition] = ["shuttled-app-changelog", "shuttled-app-repartition"];
