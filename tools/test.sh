@@ -151,7 +151,8 @@ long_with_limits_on_time() {
 
 long_on_shared_cores() {
   local faults_and_long="tests/tests/faults tests/tests/long"
-  section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 90m \
+  section_reading tests/tests/faults "scenarios on real Kafka" within 60m run_group scenarios "$RUST_TEST_THREADS" faults
+  section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 60m \
     run_group other "$RUST_TEST_THREADS" quick faults
   section_reading "$faults_and_long" "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
   section_reading "$faults_and_long" "three brokers" within 60m run_group three_brokers "$threads_with_many_brokers" faults long
@@ -186,6 +187,8 @@ group_of() { # BINARY TEST
   local module=${2%%::*}
   if [[ $2 == *_timed* ]]; then
     echo timed
+  elif [[ $2 == *::kafka_before_release ]]; then
+    echo scenarios
   elif git grep -qF '.md"' -- "tests/tests/$1/$module.rs" "tests/tests/$1/$module/"; then
     echo documents
   elif [[ $module == broker_outages || $module == three_brokers ]]; then

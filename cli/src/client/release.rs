@@ -11,7 +11,7 @@ use tonic::{Code, Status};
 use super::attempt::Admin;
 
 /// Only the list of controllers has their versions, and it waits for lost ones, which would delay a failover. So this
-/// first sends a call that came with `PREVIOUS`. A controller that knows it refuses the empty request at once.
+/// first sends a call that came with `PREVIOUS`. A controller that knows it refuses the empty request, and asks no cluster.
 pub async fn check(admin: &mut Admin) -> Result<(), Status> {
     match admin.preview_switch(StartSwitchRequest::default()).await {
         // The connection has failed.

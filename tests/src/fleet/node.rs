@@ -10,7 +10,7 @@ use crate::child::{Exit, Signal};
 use crate::probe::Probe;
 use crate::process::Replisome;
 use crate::scratch::Scratch;
-use crate::{ports, wait};
+use crate::{ports, simulated, wait};
 
 /// A controller or worker, running or not; killed when dropped.
 #[derive(Debug)]
@@ -182,6 +182,7 @@ impl Node {
 
     /// The complete output of the node.
     pub fn output(&self) -> String {
+        simulated::refuse("the log of one member");
         self.process.as_ref().map_or_else(String::new, |process| process.stdout() + &process.stderr())
     }
 

@@ -79,14 +79,16 @@ fn an_old_backup_continues_after_a_failback() {
     let (mut sites, backup) = with_backup("returned", &[topic]);
     sites.ok("route switch r");
     sites.write_and_wait(East, topic, 30);
-    sites.ok("route switch r-back");
-    sites.write_and_wait(West, topic, 10);
-    // The leader removes the mark of the first switch a moment after the failback.
-    wait::until_true("east has no mark", TIMEOUT, || {
+    let has_mark = || {
         let east = sites.admin(East);
         let groups = east.groups().into_iter().filter(|group| group.ends_with(".r.switched"));
-        groups.flat_map(|group| east.committed(&group, topic)).all(|(_, mark)| mark.metadata.is_empty())
-    });
+        groups.flat_map(|group| east.committed(&group, topic)).any(|(_, mark)| !mark.metadata.is_empty())
+    };
+    assert!(has_mark());
+    sites.ok("route switch r-back");
+    sites.write_and_wait(West, topic, 10);
+    // The leader removes it a moment after the failback.
+    wait::until_true("east has no mark", TIMEOUT, || !has_mark());
     restore(&mut sites.fleet, &backup);
     sites.assert_each_once(topic, &[West]);
     sites.fleet.wait_for_codes(&[]);

@@ -15,7 +15,7 @@ const HOUR: Setting = ("retention.ms", "3600000");
 const DAY: Setting = ("retention.ms", "86400000");
 const COMPACT: Setting = ("cleanup.policy", "compact");
 
-#[scenario]
+#[scenario(in_ci)]
 fn a_source_setting_that_would_delete_records_in_use_is_held_back() {
     let topics @ [aged, sized, compacted, reset, harmless, standby] =
         ["inuse-aged", "inuse-sized", "inuse-compacted", "inuse-reset", "inuse-harmless", "inuse-standby"];

@@ -52,7 +52,7 @@ impl Service {
     }
 }
 
-#[scenario]
+#[scenario(in_ci)]
 fn three_services_move_one_by_one_and_one_moves_back() {
     let (west, east) = shared();
     let (here, at_west, at_east) = (Admin::new(west.bootstrap()), west.bootstrap(), east.bootstrap());

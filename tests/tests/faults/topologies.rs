@@ -90,7 +90,7 @@ fn count(cluster: &str, topic: &str) -> i64 {
     Admin::new(bootstrap(cluster)).offsets(topic, 0, false).1
 }
 
-#[scenario]
+#[scenario(in_ci)]
 fn no_source_of_an_aggregate_gets_the_records_of_another_without_consent() {
     create("a", "regions-all");
     create("b", "regions-all");

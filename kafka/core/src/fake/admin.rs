@@ -229,6 +229,20 @@ impl ClusterAdmin for FakeAdmin {
         Ok(groups.iter().map(|group| self.group_members(group)).collect())
     }
 
+    fn remove_members(&self, members: &[(String, Vec<GroupMember>)]) -> Result<Vec<Result<(), Error>>, Error> {
+        let mut state = self.0.request("LeaveGroup");
+        check(&state, "remove members")?;
+        let remove = |(group, removed): &(String, Vec<GroupMember>)| match state.groups.get_mut(group) {
+            Some(found) if found.is_denied => Err(error(ErrorKind::GroupDenied, "remove members of", group)),
+            Some(found) => {
+                found.members.retain(|(member, _)| removed.iter().all(|other| other.member_id != member.member_id));
+                Ok(())
+            }
+            None => Ok(()),
+        };
+        Ok(members.iter().map(remove).collect())
+    }
+
     fn has_pending_offsets(&self, groups: &[(String, Vec<TopicPartition>)]) -> Result<Vec<Result<bool, Error>>, Error> {
         let state = self.0.request("OffsetFetch");
         state.reach()?;

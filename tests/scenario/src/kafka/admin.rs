@@ -18,7 +18,7 @@ const BROKER: i32 = 1;
 
 pub struct Admin {
     pub(super) cluster: FakeCluster,
-    client: FakeAdmin,
+    pub(super) client: FakeAdmin,
 }
 
 impl Admin {

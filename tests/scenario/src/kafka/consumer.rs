@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use kafka_core::client::admin::GroupMember;
+use kafka_core::client::admin::{ClusterAdmin, GroupMember};
 use replisome_tests::admin::Administration;
 use replisome_tests::consumer::Consume;
 use replisome_tests::contents::Record;
@@ -61,6 +61,8 @@ impl Consume for Consumer {
     }
 
     fn commit(&self, offsets: &BTreeMap<i32, i64>) {
+        let members = self.admin.client.group_members(&self.group).expect("describe the group");
+        assert!(members.iter().any(|member| member.member_id == self.member_id), "it was removed from its group");
         for (partition, offset) in offsets {
             self.admin.cluster.set_group_offset(&self.group, &self.topic, *partition as u32, group_offset(*offset));
         }

@@ -1,4 +1,4 @@
-//! A producer to a cluster in memory, which behaves like librdkafka's. It does not compress.
+//! A producer to a cluster in memory, which behaves like librdkafka's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use kafka_core::record::{Header, Record};
 use parking_lot::Mutex;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use replisome_tests::produce::{NewRecord, Produce};
+use replisome_tests::simulated;
 
 use super::acls::may_write;
 use super::admin::group_offset;
@@ -48,6 +49,9 @@ impl Producer {
     pub fn new(bootstrap: &str, properties: &[(&str, &str)]) -> Self {
         static NEXT_ID: AtomicI64 = AtomicI64::new(0);
         let properties = BTreeMap::from_iter(properties.iter().copied());
+        if properties.iter().any(|(key, value)| key.starts_with("compression.") && *value != "none") {
+            simulated::refuse("compression");
+        }
         let listener = listener(bootstrap);
         let mut identity =
             fake::Producer { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), epoch: 0, is_transactional: false };

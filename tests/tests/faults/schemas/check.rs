@@ -3,7 +3,7 @@
 use super::*;
 use scenario::scenario;
 
-#[scenario]
+#[scenario(in_ci)]
 fn plan_status_and_switch_name_missing_and_different_ids_and_nothing_is_written() {
     let setup = Setup::start("schemas-check");
     let Setup { topic, subject, fleet, west, east } = &setup;

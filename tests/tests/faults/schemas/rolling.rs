@@ -157,7 +157,7 @@ fn an_id_that_another_application_takes_at_the_target_holds_records_until_the_ca
     setup.assert_same_meaning(topic);
 }
 
-#[scenario]
+#[scenario(in_ci)]
 fn a_rolling_switch_that_has_begun_with_check_can_get_copy() {
     let setup = Setup::start("schemas-late-copy");
     let Setup { topic, subject, west, east, .. } = &setup;
