@@ -72,16 +72,13 @@ scenarios() {
 # These cannot share the cores with other tests, so they run only among the timed tests of the long tier.
 only_timed=(distant_controllers_catch_up a_million_records_are_read)
 # The fault tier runs so many of the 300 generated migrations, and the long tier the others.
-short_migrations=20
+short_migrations=8
 
 faults() {
   local skipped=(--skip=::simulated "${only_timed[@]/#/--skip=}" "${slow_variants[@]/#/--skip=}")
   scenarios
-  # An optimised binary leaves more of the cores to the brokers, and the limits on time apply to one.
-  REPLISOME_BIN=$target/optimized/replisome
-  build_section "optimised build" tools/optimized.sh tools/optimized-copy-path.toml
   build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}"
-  build_section "build chaos" tools/cargo.sh build --bin replisome-chaos
+  build_section "build the programs" tools/cargo.sh build --bin replisome --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
   section "faults on real Kafka" run --test faults -- --skip=broker_outages:: --skip=three_brokers:: "${skipped[@]}"
   section "broker outages" run --test faults -- broker_outages:: "${skipped[@]}" --test-threads "$threads_with_outages"
