@@ -29,7 +29,7 @@ static LISTENERS: Mutex<BTreeMap<String, Sender<DuplexStream>>> = Mutex::new(BTr
 #[derive(Clone, Debug, Default)]
 pub struct Machine {
     death: CancellationToken,
-    connections: Arc<Mutex<Vec<Weak<Mutex<Option<DuplexStream>>>>>>,
+    connections: Arc<Mutex<Vec<Weak<Socket>>>>,
 }
 
 impl Machine {
@@ -91,8 +91,11 @@ impl Wire for Machine {
     }
 }
 
-/// One end of a connection. It is empty once its process has died.
-struct Connection(Arc<Mutex<Option<DuplexStream>>>);
+/// One end of a connection.
+struct Connection(Arc<Socket>);
+
+/// It is empty once its process has died.
+type Socket = Mutex<Option<DuplexStream>>;
 
 impl Connection {
     fn poll<T>(&self, poll: impl FnOnce(Pin<&mut DuplexStream>) -> Poll<io::Result<T>>) -> Poll<io::Result<T>> {
