@@ -42,6 +42,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::rc::Rc;
 
+use anstream::{AutoStream, ColorChoice};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use common::printable;
@@ -184,11 +185,12 @@ fn run(verb: Verb) -> Result<(), Failure> {
 
 /// Prints why no verb runs: an invalid command line, or a request for help or the version, which succeeds.
 fn not_run(error: &clap::Error) -> Result<u8, Failure> {
-    let text = |takes_colour| if takes_colour { error.render().ansi().to_string() } else { error.render().to_string() };
+    let styled = error.render();
+    let text = |colours| if colours == ColorChoice::Never { styled.to_string() } else { styled.ansi().to_string() };
     if error.use_stderr() {
-        let _ = host::current().write_stderr(&text(output::takes_colour(&io::stderr())));
+        let _ = host::current().write_stderr(&text(AutoStream::choice(&io::stderr())));
     } else {
-        output::is_read(host::current().write_stdout(&text(output::takes_colour(&io::stdout()))))?;
+        output::is_read(host::current().write_stdout(&text(AutoStream::choice(&io::stdout()))))?;
     }
     Ok(u8::try_from(error.exit_code()).unwrap_or(2))
 }

@@ -3,6 +3,7 @@
 
 mod apply;
 mod data_directory;
+mod help;
 mod man_pages;
 mod released;
 #[cfg(target_os = "linux")]
