@@ -52,7 +52,7 @@ impl Service {
     }
 }
 
-#[scenario(in_ci)]
+#[scenario]
 fn three_services_move_one_by_one_and_one_moves_back() {
     let (west, east) = shared();
     let (here, at_west, at_east) = (Admin::new(west.bootstrap()), west.bootstrap(), east.bootstrap());
@@ -129,7 +129,7 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     assert_eq!(settings(), before);
 }
 
-#[scenario]
+#[scenario(in_ci)]
 fn a_repeated_switch_names_its_pause_if_records_have_arrived_since() {
     let ((west, east), topic) = (shared(), "switched-late");
     Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
