@@ -29,9 +29,9 @@ fn offsets(sites: &Sites, group: &str, topic: &str) -> [i64; 2] {
 
 #[scenario]
 fn commits_at_the_standby_move_no_group_until_an_operator_chooses() {
-    let topic = "drilled-orders";
-    let groups @ [started, split, tested] = ["drilled-started", "drilled-split", "drilled-tested"];
-    let sites = synced("drilled", &groups);
+    let topic = "tried-orders";
+    let groups @ [started, split, tested] = ["tried-started", "tried-split", "tried-tested"];
+    let sites = synced("tried", &groups);
 
     let member = sites.start_member(East, started, topic);
     sites.wait_for_offset(East, started, topic, Some(200));
@@ -61,7 +61,7 @@ fn commits_at_the_standby_move_no_group_until_an_operator_chooses() {
     sites.fleet.follow_remedy(&repair);
     assert_eq!(offsets(&sites, tested, topic), [1_135, 135]);
     assert_eq!(home(&sites, "r", tested), "west");
-    sites.wait_for_no_finding("drilled-");
+    sites.wait_for_no_finding("tried-");
 
     // The tester's records reach no consumer at west, and hold the group back at east until they are given up.
     sites.write(East, topic, 5);

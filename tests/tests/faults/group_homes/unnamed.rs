@@ -134,16 +134,16 @@ fn a_group_that_is_left_out_stops_a_switch_and_an_inexact_one_stays_at_its_end()
 #[scenario]
 fn a_group_of_other_routes_in_both_directions_stops_no_switch() {
     let sites = Sites::start();
-    let [mine, theirs] = ["apart-mine", "apart-theirs"];
+    let [mine, theirs] = ["aside-mine", "aside-theirs"];
     sites.create_topic(West, mine, 1, 5);
     sites.create_topic(East, theirs, 1, 5);
     sites.ok(&format!("route add feed --source east --target west --include {theirs} --no-groups"));
     sites.ok("route wait feed");
-    sites.consume(West, "apart-reader", theirs, ALL);
+    sites.consume(West, "aside-reader", theirs, ALL);
     add_route(&sites, mine, "");
     for rewinds in ["off", "on"] {
         sites.ok(&format!("route update r --rewind-groups {rewinds}"));
         wait_until_ready(&sites);
-        assert!(!sites.ok("group list --route r").contains("apart-reader"));
+        assert!(!sites.ok("group list --route r").contains("aside-reader"));
     }
 }

@@ -141,7 +141,7 @@ fn two_writable_registries_are_named_at_the_start_and_their_conflict_has_a_way_o
 
 #[scenario]
 fn an_id_that_another_application_takes_at_the_target_holds_records_until_the_cancel() {
-    let setup = Setup::start("schemas-taken");
+    let setup = Setup::start("schemas-seized");
     let Setup { topic, west, east, .. } = &setup;
     setup.evolve(west, "First");
     setup.add_route("copy", &[]);
