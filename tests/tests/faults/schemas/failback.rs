@@ -7,7 +7,7 @@ use scenario::scenario;
 
 use super::*;
 
-#[scenario]
+#[test]
 fn new_schemas_return_although_the_first_source_has_their_ids() {
     let setup = Setup::start("schemas-failback");
     let Setup { topic, subject, fleet, west, east } = &setup;
