@@ -21,6 +21,7 @@ pub mod cluster_check;
 pub mod compare;
 pub mod consumer;
 pub mod contents;
+pub mod difference;
 pub mod distant_cluster;
 pub mod dns_name;
 pub mod drill;

@@ -6,9 +6,10 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{mem, thread};
 
-use super::records::{Difference, new_ids, records};
+use super::records::{new_ids, records};
 use super::{Side, Sites};
 use crate::consumer::{self, Consume};
+use crate::difference::Difference;
 use crate::fleet::TIMEOUT;
 use crate::jars::Jars;
 use crate::java::Program;

@@ -17,11 +17,11 @@ use std::fmt;
 use std::sync::Arc;
 
 pub use application::{Application, Client, Progress};
-pub use records::Difference;
 
 use crate::admin::Admin;
 use crate::compare::assert_equal;
 use crate::contents::{self, Record};
+pub use crate::difference::Difference;
 use crate::fleet::{Fleet, TIMEOUT};
 use crate::journal::Journal;
 use crate::kafka_cluster::{KafkaCluster, shared};

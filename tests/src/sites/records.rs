@@ -1,8 +1,6 @@
 //! The records of applications. The id of a record, such as `west-17`, names the cluster that it was written to. Its key, value
 //! and headers follow from the id.
 
-use std::collections::BTreeSet;
-
 use super::Side;
 use crate::contents::Record;
 use crate::journal::Journal;
@@ -29,40 +27,4 @@ pub(super) fn id_of(found: &Record) -> String {
     let written = record(&id, found.partition);
     assert!(found.key == written.key && found.headers == written.headers, "record {id} has changed: {found:?}");
     id
-}
-
-/// How the ids that somebody has read differ from the expected ones.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Difference {
-    pub missing: Vec<String>,
-    pub repeated: Vec<String>,
-    pub unexpected: Vec<String>,
-}
-
-impl Difference {
-    pub fn between(expected: &[String], found: &[String]) -> Self {
-        let known = BTreeSet::from_iter(expected);
-        let mut seen = BTreeSet::new();
-        let repeated = found.iter().filter(|id| !seen.insert(*id)).cloned().collect();
-        Self {
-            repeated,
-            missing: expected.iter().filter(|id| !seen.contains(id)).cloned().collect(),
-            unexpected: found.iter().filter(|id| !known.contains(id)).cloned().collect(),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ids(text: &str) -> Vec<String> {
-        text.split(' ').map(str::to_owned).collect()
-    }
-
-    #[test]
-    fn a_repeated_record_does_not_hide_a_missing_one() {
-        let expected = Difference { missing: ids("b"), repeated: ids("a"), unexpected: ids("x") };
-        assert_eq!(Difference::between(&ids("a b c"), &ids("c a a x")), expected);
-    }
 }

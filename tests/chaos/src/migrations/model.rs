@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use replisome_tests::difference::Difference;
+
 use super::site::{Route, Site};
 
 /// Grows with each record of a migration.
@@ -267,19 +269,19 @@ impl Model {
 
     /// A new consumer reads all records of a site, and builds a table from them.
     pub fn check_log(&mut self, site: Site, log: &[Record]) {
-        let mut found = Vec::new();
-        let mut seen = BTreeSet::new();
+        let expected = Vec::from_iter(self.journal.keys().copied().filter(|id| self.is_for(&self.journal[id], site)));
+        let Difference { missing, repeated, unexpected } =
+            Difference::between(&expected, &Vec::from_iter(log.iter().map(|record| record.id)));
+        let [missing, unexpected] = [missing, unexpected].map(BTreeSet::from_iter);
+        let mut found = Vec::from_iter(unexpected.iter().map(|id| (Harm::Foreign, *id)));
+        found.extend(repeated.into_iter().filter(|id| !unexpected.contains(id)).map(|id| (Harm::Duplicated, id)));
+        let mut ordered = BTreeSet::new();
         let mut previous = BTreeMap::new();
         let mut table = BTreeMap::new();
-        for (index, record) in log.iter().enumerate() {
-            let write = self.journal.get(&record.id).filter(|write| self.is_for(write, site));
-            let Some(Write { origin, run, record: original, .. }) = write else {
-                found.push((Harm::Foreign, record.id));
-                continue;
-            };
-            if !seen.insert(record.id) {
-                found.push((Harm::Duplicated, record.id));
-            } else if let Some(before) = previous.insert((origin, run, record.partition), record.id)
+        for (index, record) in log.iter().enumerate().filter(|(_, record)| !unexpected.contains(&record.id)) {
+            let Write { origin, run, record: original, .. } = &self.journal[&record.id];
+            if ordered.insert(record.id)
+                && let Some(before) = previous.insert((origin, run, record.partition), record.id)
                 && before > record.id
             {
                 // Compaction can remove the first copies of only some repeated records. The others then follow again.
@@ -310,12 +312,12 @@ impl Model {
             // The owners have got it from the recovered topic, and the key keeps the state of the surviving site.
             let is_in_table = is_in_table && !self.recovered.contains(&id);
             if self.left_out.contains(&(site, id)) {
-                if is_in_table && self.is_retained(id) && write.record.value.is_some() && !seen.contains(&id) {
+                if is_in_table && self.is_retained(id) && write.record.value.is_some() && missing.contains(&id) {
                     found.push((Harm::MissingKey, id));
                 }
                 continue;
             }
-            let harm = if self.is_retained(id) && !seen.contains(&id) {
+            let harm = if self.is_retained(id) && missing.contains(&id) {
                 Harm::Lost
             } else if is_in_table && table.get(&key).is_some_and(|last| last.value != write.record.value) {
                 Harm::StaleKey
@@ -340,11 +342,17 @@ impl Model {
     ) -> Vec<(Harm, RecordId)> {
         let is_ahead = |record: &&Record| offsets.get(&record.partition).is_none_or(|next| record.offset >= *next);
         let ahead = Vec::from_iter(log.iter().filter(is_ahead).filter_map(|record| self.journal.get(&record.id)));
+        let expected =
+            Vec::from_iter(self.journal.keys().copied().filter(|id| origins.contains(&self.journal[id].origin)));
+        let read = self.consumed.iter().filter(|(reader, _)| *reader == consumer).map(|(_, id)| *id);
+        let Difference { missing, repeated, .. } =
+            Difference::after_move(&expected, read, ahead.iter().map(|write| write.record.id));
         let mut found = Vec::new();
-        for (&id, write) in self.journal.iter().filter(|(_, write)| origins.contains(&write.origin)) {
+        for id in expected {
+            let write = &self.journal[&id];
             if let Some(index) = ahead.iter().position(|other| other.record.id == id) {
                 let unread = self.concurrent_unread(consumer, write, &ahead[..index]);
-                let harm = self.harm_of_reading(consumer, id, !unread.is_empty());
+                let harm = self.harm_of_reading(consumer, id, repeated.contains(&id), !unread.is_empty());
                 if harm == Some(Harm::Interleaved(consumer)) {
                     self.crossed.extend(unread.into_iter().map(|unread| (consumer, id, unread)));
                 }
@@ -355,7 +363,7 @@ impl Model {
             let is_on_its_way = !is_present && self.is_on_its_way(write, site);
             // It can have been behind the filter when the record was written.
             let is_filtered = consumer == Consumer::Mover && !write.dropped_for.is_empty();
-            if self.consumed.contains(&(consumer, id)) || !self.is_retained(id) || is_on_its_way || is_filtered {
+            if !missing.contains(&id) || !self.is_retained(id) || is_on_its_way || is_filtered {
                 continue;
             }
             let is_new = self.passable.insert((consumer, id));
@@ -381,11 +389,17 @@ impl Model {
         concurrent.map(|other| other.record.id).filter(|id| !self.consumed.contains(&(consumer, *id))).collect()
     }
 
-    fn harm_of_reading(&self, consumer: Consumer, id: RecordId, follows_unread: bool) -> Option<Harm> {
+    fn harm_of_reading(
+        &self,
+        consumer: Consumer,
+        id: RecordId,
+        is_repeated: bool,
+        follows_unread: bool,
+    ) -> Option<Harm> {
         if consumer != Consumer::External && self.recovered.contains(&id) {
             return Some(Harm::GotRecovered(consumer));
         }
-        if !self.consumed.contains(&(consumer, id)) {
+        if !is_repeated {
             return self.is_purged(id).then_some(Harm::GotPurged(consumer));
         }
         // The translation back would start with the other record. A group that returns keeps a greater offset instead.
