@@ -81,8 +81,16 @@ impl SocketClient {
         self.add_acls(DENY, user, &[Operation::Write], Resource::Topic, &[topic]);
     }
 
-    /// The ACLs whose names begin with this prefix, such as `deny User:shop Write orders`, as this broker knows them.
+    pub fn deny_read(&self, user: &str, topic: &str) {
+        self.add_acls(DENY, user, &[Operation::Read], Resource::Topic, &[topic]);
+    }
+
     pub fn topic_acls(&self, prefix: &str) -> BTreeSet<String> {
+        self.acls(Resource::Topic, prefix)
+    }
+
+    /// The ACLs whose names begin with this prefix, such as `deny User:shop Write orders`, as this broker knows them.
+    pub fn acls(&self, resource: Resource, prefix: &str) -> BTreeSet<String> {
         let acls =
             simulated::current().map_or_else(|| self.describe_acls(), |simulation| simulation.acls(&self.address));
         let line = |AclEntry { name, is_prefix, principal, operation, allows, .. }: AclEntry| {
@@ -92,7 +100,7 @@ impl SocketClient {
             format!("{verb} {principal} {operation} {name}{}", if is_prefix { "*" } else { "" })
         };
         acls.into_iter()
-            .filter(|acl| acl.resource == Resource::Topic as i8 && acl.name.starts_with(prefix))
+            .filter(|acl| acl.resource == resource as i8 && acl.name.starts_with(prefix))
             .map(line)
             .collect()
     }
