@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{ClusterName, FleetId, PoolName, Revision, RouteName, TopicName};
 use crate::offsets::StartPosition;
 use crate::protection::{Protection, Protections};
-use crate::route_options::{OnPurge, Provenance, RouteOptions, Schemas};
+use crate::reason::Side;
+use crate::route_options::{OnPurge, Provenance, Purpose, RouteOptions, Schemas};
 
 /// Kafka client properties by name. `Debug` prints only the names, because a value may be a secret.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -168,6 +169,37 @@ impl RouteSettings {
         self.chosen.contains(&Protection::Groups)
     }
 
+    pub fn cluster(&self, side: Side) -> &ClusterName {
+        match side {
+            Side::Source => &self.source,
+            Side::Target => &self.target,
+        }
+    }
+
+    /// The setting that makes it a feed unless `--purpose` is given. An option that only a standby needs outweighs all.
+    pub fn why_feed(&self, has_shared_target: bool) -> Option<&'static str> {
+        let options = &self.options;
+        let wants_groups = self.names_groups() || options.rewind_groups || options.mm2_checkpoints;
+        if wants_groups || options.fence || options.keeps_offsets() || options.consistent {
+            return None;
+        }
+        let reasons = [
+            (self.rename.is_some(), "it renames topics"),
+            (!options.record_filter().is_empty(), "it filters records"),
+            (self.has_provenance(), "it has --provenance header"),
+            (self.declines(Protection::Groups), "it has --no-groups"),
+            (has_shared_target, "other routes write the same topics"),
+        ];
+        reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
+    }
+
+    /// The purpose of a route whose table has not stored one. Before 0.6.0, no route kept groups without `--groups`.
+    pub fn implied_purpose(&self, has_shared_target: bool) -> Purpose {
+        let mut settings = self.clone();
+        settings.declined.extend(self.groups.is_none().then_some(Protection::Groups));
+        if settings.why_feed(has_shared_target).is_some() { Purpose::Feed } else { Purpose::Standby }
+    }
+
     /// Whether records get a header with the clusters that they came through.
     pub fn has_provenance(&self) -> bool {
         self.options.provenance == Provenance::Header
@@ -204,11 +236,12 @@ impl RouteSettings {
     }
 
     /// Whether the partitions must restart for these new settings. Workers follow a rate limit while they copy, and
-    /// the fence and the declined protections concern only the leader.
+    /// the purpose, the fence and the declined protections concern only the leader.
     pub fn restarts_for(&self, new: &Self) -> bool {
         let mut without_restart = self.clone();
         without_restart.options = without_restart.options.with_fence_of(&new.options);
         without_restart.options.rate_limit = new.options.rate_limit;
+        without_restart.options.purpose = new.options.purpose;
         without_restart.declined.clone_from(&new.declined);
         *new != without_restart
     }

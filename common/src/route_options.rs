@@ -173,7 +173,7 @@ route_options! {
                appear later are copied from their first record",
         heading: Heading::Start,
         label: Some("Start"),
-        update_note: Some("It has no effect after the first inspection of the source"),
+        update_note: Some("It cannot be changed after the first inspection of the source"),
     }
     manage_topics: bool = true, {
         help: "Create missing target topics, and add partitions to copied topics when the source grows",
@@ -197,7 +197,7 @@ route_options! {
         help: "Consumer groups whose offsets are kept at the target",
         heading: Heading::Groups,
         label: Some("Groups"),
-        automatic: Some("all that read its topics"),
+        automatic: Some("for a standby, all that read its topics"),
     }
     exclude_groups: Vec<String> = Vec::new(), {
         help: "Groups whose offsets are not kept at the target",
@@ -214,6 +214,13 @@ route_options! {
     }
 
     [extended]
+    purpose: Purpose = Purpose::Auto, {
+        help: "standby: applications can move to the target, after a disaster or in a migration. feed: they only read \
+               the copies. auto: the other flags decide, once",
+        heading: Heading::Topics,
+        label: Some("Purpose"),
+        update_note: Some("With auto, an existing route keeps its purpose"),
+    }
     group_id: String = String::new(), {
         help: "Consumer group in which the route commits its own offsets at the source, if the cluster's owner assigns \
                one. Nobody else may use it. Without this flag, it is replisome.FLEET.ROUTE",
@@ -393,6 +400,18 @@ route_options! {
         heading: Heading::Schemas,
         label: Some("Ignore schema id"),
         value_name: Some("ID"),
+    }
+}
+
+choice! {
+    /// What a route is for.
+    Purpose {
+        /// Not decided yet. The table has this only for a route from before data format 18: see `State::purpose`.
+        Auto = "auto",
+        /// Applications can move to the target, after a disaster or in a migration.
+        Standby = "standby",
+        /// Applications at the target only read the copies.
+        Feed = "feed",
     }
 }
 

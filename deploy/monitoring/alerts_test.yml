@@ -144,7 +144,7 @@ tests:
         eval_time: 11m
         exp_samples: []
 
-  - name: the RPO counts the silence of a source, and also applies to a paused route
+  - name: the RPO counts the silence of a source, and applies to a paused standby, but to no feed
     interval: 1m
     input_series:
       - {series: 'replisome_route_state{route="paused", state="paused"}', values: '1x8'}
@@ -154,6 +154,9 @@ tests:
       - {series: 'replisome_route_source_seen_timestamp_seconds{route="lost"}', values: '0x8'}
       - {series: 'replisome_route_failover_loss_seconds{route="unknown"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
       - {series: 'replisome_route_source_seen_timestamp_seconds{route="unknown"}', values: '0x8'}
+      - {series: 'replisome_route_info{route="paused", purpose="standby"}', values: '1x8'}
+      - {series: 'replisome_route_info{route="feed", purpose="feed"}', values: '1x8'}
+      - {series: 'replisome_route_failover_loss_seconds{route="feed"}', values: '180x8'}
     alert_rule_test:
       - alertname: ReplisomeRpoExceeded
         eval_time: 8m
@@ -296,6 +299,18 @@ tests:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 1445m
         exp_samples: []
+
+  - name: the copies of another route are not foreign while no controller leads
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1 1 1 0x10'}
+      - {series: 'replisome_route_info{route="r"}', values: '1 1 1 stale'}
+      - {series: 'replisome_partition_foreign_records_total{route="r", topic="t", partition="0"}', values: '5+5x12'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeNoLeader"}', value: 1}
 
   - name: one direction of a rolling switch is behind
     interval: 1m

@@ -36,13 +36,11 @@ const PURE: &[&str] = &[
     "controller/model/src/condition/",
     "controller/model/src/coverage/",
     "controller/model/src/fence/",
-    "controller/leader/src/routes/groups/age.rs",
-    "controller/leader/src/routes/groups/commits.rs",
+    "controller/leader/src/routes/groups/decide/",
+    "controller/leader/src/routes/groups/group.rs",
     "controller/logs/src/translation/log_index.rs",
-    "controller/leader/src/routes/groups/memory.rs",
+    "controller/leader/src/routes/groups/memory/",
     "controller/leader/src/routes/groups/moves/",
-    "controller/leader/src/routes/groups/activity.rs",
-    "controller/leader/src/routes/groups/deletions.rs",
     "controller/logs/src/last_copy/search.rs",
     "controller/leader/src/routes/schemas/ids/sample.rs",
     "controller/leader/src/routes/schemas/ids/topic.rs",
@@ -129,6 +127,7 @@ const UNSAFE_PLACES: &[&str] = &[
     "common/src/allocator.rs",
 ];
 const TOPICS: &str = "controller/leader/src/routes/topics/";
+const GROUPS: &str = "controller/leader/src/routes/groups/";
 /// The rules by which log entries are applied.
 const COMMANDS: &str = "controller/model/src/table/commands/";
 /// This file contains the banned words itself.
@@ -347,7 +346,7 @@ fn folders_do_not_import_each_other_in_a_cycle() {
     let folders: BTreeSet<&String> = imports
         .iter()
         .map(|(from, _)| from)
-        .filter(|from| from.starts_with(TOPICS) || root().join(from).is_dir())
+        .filter(|from| from.starts_with(TOPICS) || from.starts_with(GROUPS) || root().join(from).is_dir())
         .collect();
     assert!(folders.len() > 20, "{folders:?}");
     let cyclic: Vec<&String> = folders.into_iter().filter(|folder| is_in_cycle(folder)).collect();

@@ -57,7 +57,8 @@ struct ResumeArgs {
     #[arg(short, long, value_name = "N", value_parser = partition, allow_negative_numbers = true)]
     partition: Option<u32>,
     /// Accept, once, committed offsets of a topic that was recreated since, offsets that another fleet committed, or
-    /// an ambiguous end of existing copies
+    /// an ambiguous end of existing copies. Also overrules each objection to a first copy, such as other records at the
+    /// target
     #[arg(long = "continue")]
     accept_foreign_offsets: bool,
     /// Copy the topic again from its first records, after its target topic was deleted or recreated, or if the end of

@@ -98,7 +98,7 @@ pub fn lines(spec: &RouteSpec, chosen: &[String], declined: &[String]) -> Vec<Li
         }
         let is_chosen = chosen.contains(&option.key());
         let mut text = match option.protection() {
-            Some(Protection::Groups) if is_chosen => option.automatic.unwrap_or_default().to_owned(),
+            Some(Protection::Groups) if is_chosen => "all that read its topics".to_owned(),
             Some(Protection::Groups) if spec.groups.is_empty() => "none".to_owned(),
             Some(Protection::Schemas) if is_chosen => format!("{value}, because the registries differ"),
             _ => to_text(value),

@@ -77,6 +77,13 @@ pub fn notes(reply: &ChangeReply) {
     for note in &reply.notes {
         output::note(format!("note: {note}"));
     }
+    for route in &reply.shared_standbys {
+        output::note(format!(
+            "note: route {route} stays a standby, but keeps only named groups in the topics that both routes write; if no \
+             application moves to its target: {}",
+            common::command!("replisome route update {} --purpose feed", route)
+        ));
+    }
 }
 
 /// A change in JSON output.

@@ -61,7 +61,7 @@ common::families! {
     /// 1 while a route lags and the cluster slows it down because of a quota, else 0
     CLUSTER_THROTTLED = gauge("replisome_cluster_throttled", cluster);
     /// Always 1; the labels have the settings of the route
-    ROUTE_INFO = gauge("replisome_route_info", route, source, target, pool, engine);
+    ROUTE_INFO = gauge("replisome_route_info", route, source, target, pool, engine, purpose);
     /// 1 for the current state of the route, 0 for all others
     ROUTE_STATE = gauge("replisome_route_state", route, state);
     /// Topics of the route

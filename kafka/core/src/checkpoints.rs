@@ -9,7 +9,7 @@
 //! The formats are those of `Checkpoint` and `OffsetSync` in `org.apache.kafka.connect.mirror`. Its readers use
 //! partition 0 only.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes};
@@ -46,6 +46,7 @@ pub struct CheckpointWriter {
     /// The greatest source offset in the topic of offset syncs. Its readers discard what they know if an offset goes
     /// back.
     last_synced_offset: BTreeMap<TopicPartition, i64>,
+    written: BTreeSet<Checkpoint>,
 }
 
 impl CheckpointWriter {
@@ -67,13 +68,22 @@ impl CheckpointWriter {
         };
         let checkpoints = topic(format!("{source}.checkpoints.internal"))?;
         let syncs = topic(format!("mm2-offset-syncs.{source}.internal"))?;
-        Ok(Self { client, last_request_id: 0, checkpoints, syncs, last_synced_offset: BTreeMap::new() })
+        Ok(Self {
+            client,
+            last_request_id: 0,
+            checkpoints,
+            syncs,
+            last_synced_offset: BTreeMap::new(),
+            written: BTreeSet::new(),
+        })
     }
 
-    /// Writes checkpoints, which must be sorted. After an error, use a new writer.
-    pub fn write(&mut self, checkpoints: &[&Checkpoint], now_ms: i64) -> Result<(), Error> {
+    /// Writes those that the last call did not have. After an error, use a new writer.
+    pub fn write(&mut self, current: BTreeSet<Checkpoint>, now_ms: i64) -> Result<(), Error> {
+        let written = std::mem::take(&mut self.written);
+        let checkpoints = Vec::from_iter(current.difference(&written));
         let mut syncs = Vec::new();
-        for checkpoint in checkpoints {
+        for checkpoint in &checkpoints {
             let last_synced_offset = self.last_synced_offset.entry(checkpoint.source.clone()).or_default();
             if checkpoint.source_offset > *last_synced_offset && checkpoint.target_offset > 0 {
                 *last_synced_offset = checkpoint.source_offset;
@@ -81,7 +91,9 @@ impl CheckpointWriter {
             }
         }
         self.append(self.syncs.clone(), syncs.into_iter(), now_ms)?;
-        self.append(self.checkpoints.clone(), checkpoints.iter().map(|checkpoint| checkpoint.record()), now_ms)
+        self.append(self.checkpoints.clone(), checkpoints.iter().map(|checkpoint| checkpoint.record()), now_ms)?;
+        self.written = current;
+        Ok(())
     }
 
     fn append(&mut self, topic: TopicName, bodies: impl Iterator<Item = Bytes>, now_ms: i64) -> Result<(), Error> {

@@ -43,6 +43,11 @@ impl v1::Route {
         self.topics == 0 && self.failover_loss().is_some_and(|loss| loss.records() == Some(0))
     }
 
+    /// Whether applications only read its copies, and do not move to its target.
+    pub fn is_feed(&self) -> bool {
+        self.options.as_ref().is_some_and(|options| options.purpose() == v1::Purpose::Feed)
+    }
+
     /// The name of the drill that has added it.
     pub fn drill(&self) -> Option<&str> {
         drill_in(&self.name).or_else(|| drill_in(&self.recovers))

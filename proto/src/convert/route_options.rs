@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use common::offsets::StartPosition;
 use common::route_options::{
-    Delivery, EngineChoice, GivenOptions, GivenSpec, Offsets, OnDelete, OnExistingCopies, OnPurge, Provenance, Rate,
-    RouteOptions, RouteSpec, Schemas, WidenTopics,
+    Delivery, EngineChoice, GivenOptions, GivenSpec, Offsets, OnDelete, OnExistingCopies, OnPurge, Provenance, Purpose,
+    Rate, RouteOptions, RouteSpec, Schemas, WidenTopics,
 };
 
 use crate::v1;
@@ -13,6 +13,11 @@ use crate::v1;
 impl From<GivenOptions> for v1::RouteOptions {
     fn from(from: GivenOptions) -> Self {
         Self {
+            purpose: from.purpose.map(|purpose| match purpose {
+                Purpose::Auto => v1::Purpose::Auto.into(),
+                Purpose::Standby => v1::Purpose::Standby.into(),
+                Purpose::Feed => v1::Purpose::Feed.into(),
+            }),
             group_id: from.group_id,
             provenance_header: from.provenance.map(|provenance| provenance == Provenance::Header),
             on_delete: from.on_delete.map(|on_delete| match on_delete {
@@ -63,6 +68,11 @@ impl From<GivenOptions> for v1::RouteOptions {
 impl From<v1::RouteOptions> for GivenOptions {
     fn from(from: v1::RouteOptions) -> Self {
         Self {
+            purpose: from.purpose.and_then(|number| number.try_into().ok()).map(|purpose| match purpose {
+                v1::Purpose::Auto => Purpose::Auto,
+                v1::Purpose::Standby => Purpose::Standby,
+                v1::Purpose::Feed => Purpose::Feed,
+            }),
             group_id: from.group_id,
             provenance: from.provenance_header.map(|has| if has { Provenance::Header } else { Provenance::None }),
             on_delete: from.on_delete.and_then(|number| number.try_into().ok()).map(|on_delete| match on_delete {

@@ -21,7 +21,7 @@ const CONTROLLERS: [&str; 3] = ["controller-1", "controller-2", "controller-3"];
 const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
 const UPGRADE_FORMAT: [&str; 2] = ["controller", "upgrade-format"];
 /// Whether this release has a data format that the previous one cannot read.
-const HAS_NEW_FORMAT: bool = false;
+const HAS_NEW_FORMAT: bool = true;
 
 fn previous() -> PathBuf {
     process::previous_binary().expect("REPLISOME_PREVIOUS names the binary of the previous release")

@@ -28,6 +28,7 @@ use std::time::Duration;
 use common::command;
 use common::file::{SETTINGS_MIB_MAX, read_from};
 use common::plural::counted_with;
+use common::route_options::{GivenOptions, Purpose};
 use kafka_core::properties::is_needless_secret;
 use proto::v1::{
     AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, ListClustersRequest, ListRoutesRequest,
@@ -146,10 +147,15 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
         ));
     }
     let changes: Vec<String> = steps.iter().map(Change::to_string).collect();
+    // The routes that this command adds without a purpose. Only together do they show whether they are an aggregate.
+    let mut undecided = BTreeSet::new();
     for (number, step) in steps.into_iter().enumerate() {
         let mut choices = Vec::new();
+        if let Change::AddRoute(name, route) = &step {
+            undecided.extend((route.spec.options.purpose == Purpose::Auto).then(|| name.clone()));
+        }
         if !dry_run {
-            let reply = make(&fleet, step).await.map_err(|failure| {
+            let mut reply = make(&fleet, step).await.map_err(|failure| {
                 let made = counted_with(number, "change", ["was", "were"]);
                 let rest = format!(
                     "{made} made, and {}: correct the cause and repeat the command",
@@ -157,6 +163,11 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
                 );
                 Failure { text: format!("{}: {failure}", changes[number]), ..failure }.with_lines([rest])
             })?;
+            for name in reply.shared_standbys.extract_if(.., |name| undecided.remove(name)) {
+                let options = Some(GivenOptions { purpose: Some(Purpose::Feed), ..GivenOptions::default() }.into());
+                update_route(&fleet, UpdateRouteRequest { name: name.clone(), options, ..Default::default() }).await?;
+                reply.choices.push(format!("route {name} is a feed too, because both write the same topics"));
+            }
             print::notes(&reply);
             choices = reply.choices;
         }
@@ -229,13 +240,7 @@ async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
             fleet.client.change(find_out, call).await
         }
         Change::AddRoute(name, route) => add_route(fleet, route.request(name)).await,
-        Change::UpdateRoute(name, route, keys) => {
-            let request = route.update_request(name, &keys);
-            let call = async |mut admin: Admin, context| {
-                admin.update_route(UpdateRouteRequest { context: Some(context), ..request.clone() }).await
-            };
-            fleet.client.change(find_out, call).await
-        }
+        Change::UpdateRoute(name, route, keys) => update_route(fleet, route.update_request(name, &keys)).await,
         Change::AddTopic(route, topic, TopicFile { target, start }) => {
             let start = start.and_then(|text| start::parse(&text).ok());
             let target = target.unwrap_or_default();
@@ -276,6 +281,13 @@ async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
 async fn add_route(fleet: &Fleet, request: AddRouteRequest) -> Result<ChangeReply, Failure> {
     let call = async |mut admin: Admin, context| {
         admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
+    };
+    fleet.client.change("replisome route export", call).await
+}
+
+async fn update_route(fleet: &Fleet, request: UpdateRouteRequest) -> Result<ChangeReply, Failure> {
+    let call = async |mut admin: Admin, context| {
+        admin.update_route(UpdateRouteRequest { context: Some(context), ..request.clone() }).await
     };
     fleet.client.change("replisome route export", call).await
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use common::command;
 use common::config::TOPIC;
 use common::protection::Protection;
-use common::route_options::{Delivery, EngineChoice, Value, all_options};
+use common::route_options::{Delivery, EngineChoice, Purpose, Value, all_options};
 
 use super::file::{FleetFile, Properties, RouteFile, TopicFile};
 use crate::input::route_options::to_toml;
@@ -185,7 +185,8 @@ struct Difference {
     new: String,
 }
 
-/// The start of a route counts only when it is added, and `auto` accepts every engine.
+/// The start of a route counts only when it is added, `auto` accepts every engine and purpose, and a feed without
+/// groups stores no exceptions from them.
 fn differences(in_fleet: &RouteFile, in_file: &RouteFile) -> Vec<Difference> {
     let mut old = in_fleet.clone();
     let mut new = in_file.clone();
@@ -195,6 +196,12 @@ fn differences(in_fleet: &RouteFile, in_file: &RouteFile) -> Vec<Difference> {
     new.spec.start = old.spec.start;
     if new.spec.engine == EngineChoice::Auto {
         new.spec.engine = old.spec.engine;
+    }
+    if new.spec.options.purpose == Purpose::Auto {
+        new.spec.options.purpose = old.spec.options.purpose;
+    }
+    if new.spec.options.purpose == Purpose::Feed && new.spec.groups.is_empty() && old.spec.exclude_groups.is_empty() {
+        new.spec.exclude_groups.clear();
     }
     for spec in [&mut old.spec, &mut new.spec] {
         spec.exclude.retain(|pattern| !in_fleet.removed.contains(pattern));

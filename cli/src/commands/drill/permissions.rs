@@ -8,7 +8,7 @@ use kafka_core::client::admin::NewTopic;
 use kafka_core::error::{Error, ErrorKind};
 use kafka_core::properties::principal;
 use kafka_net::librdkafka::ApplicationProducer;
-use leader::routes::groups::ROUTE_GROUP_PREFIX;
+use leader::routes::readers::ROUTE_GROUP_PREFIX;
 
 use super::plan::{Plan, Site};
 use super::pulse;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use common::ids::{TopicPartition, drill_in};
 use common::offsets::NextOffset;
-use leader::routes::groups::ROUTE_GROUP_PREFIX;
+use leader::routes::readers::ROUTE_GROUP_PREFIX;
 
 use super::plan::{Plan, Site};
 use crate::output::failure::Failure;

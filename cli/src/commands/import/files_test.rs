@@ -392,3 +392,18 @@ fn an_alias_without_an_address_is_named() {
         assert!(refusal.contains(why), "{clusters}: {refusal}");
     }
 }
+
+#[test]
+fn the_choice_of_groups_holds_without_the_key_that_syncs_them() {
+    let file = "clusters = a, b\na.bootstrap.servers = a:1\nb.bootstrap.servers = b:1\na->b.enabled = true\n\
+                replication.policy.class = org.apache.kafka.connect.mirror.IdentityReplicationPolicy\n\
+                groups.blacklist = connect-.*\n";
+    let (fleet, _) = imported(&[file], &[]).unwrap();
+    let spec = &fleet.routes["a-b"].spec;
+    assert!(spec.groups.is_empty() && spec.exclude_groups.contains(&"connect-.*".to_owned()), "{spec:?}");
+    let notes = crate::commands::import::notes_on(&fleet, [].iter(), "/secrets").concat();
+    assert!(notes.contains("it commits at the target the offsets of the groups that read its topics"), "{notes}");
+
+    let (fleet, _) = imported(&[&format!("{file}groups = billing\n")], &[]).unwrap();
+    assert_eq!(fleet.routes["a-b"].spec.groups, ["billing"]);
+}

@@ -231,6 +231,17 @@ fn notes_on<'a>(fleet: &FleetFile, paths: impl Iterator<Item = &'a String>, secr
         notes.push("MirrorMaker 2 copies nothing with this file: no SOURCE->TARGET.enabled is true".to_owned());
     }
     for (name, route) in &fleet.routes {
+        let spec = &route.spec;
+        if spec.groups.is_empty() && !route.declined.contains(&Protection::Groups) {
+            notes.push(if spec.rename.is_empty() && spec.options.record_filter().is_empty() {
+                format!(
+                    "route {name}: as a standby, it commits at the target the offsets of the groups that read its topics, \
+                     except exclude-groups, which MirrorMaker 2 did not; if no application moves there, set purpose = \"feed\""
+                )
+            } else {
+                format!("route {name}: it is a feed, and keeps no groups; if applications move to its target, set purpose = \"standby\"")
+            });
+        }
         if !route.topics.is_empty() || route.spec.rename.contains("{1}") {
             notes.push(format!(
                 "route {name}: topics was rewritten for RegexRouter; a dot within a name now matches only a dot"

@@ -124,16 +124,14 @@ impl RouteDetails {
         let throughput = row
             .records_per_second
             .map(|records| format!("{} records/s, {}", units::count(Some(records)), units::rate(row.bytes_per_second)));
+        let failover = Vec::from_iter(readiness::summary(route).into_iter().chain(route.failover_outlook()));
         let mut fields = vec![
             ("Trouble", row.trouble.clone().unwrap_or_default()),
             ("Copies", format!("{}, {}", counted(row.topics, "topic"), counted(row.partitions, "partition"))),
             ("Lag", lag),
             ("Throughput", throughput.unwrap_or_default()),
             ("Dropped", dropped_text(route).unwrap_or_default()),
-            (
-                "Failover",
-                Vec::from_iter(readiness::summary(route).into_iter().chain(route.failover_outlook())).join("; "),
-            ),
+            ("Failover", if route.is_feed() { String::new() } else { failover.join("; ") }),
             ("Consistent point", route.consistent_point_ms.map(units::time).unwrap_or_default()),
             ("Audit", row.audit.as_ref().map(|audit| audit.summary.clone()).unwrap_or_default()),
         ];

@@ -4,7 +4,7 @@ use common::command;
 use common::failover::{UNCOUNTED, qualifier, rolling_lag};
 use common::lag::Lag;
 use common::plural::{counted, counted_with, listed};
-use common::states::CheckResult;
+use common::states::{CheckResult, ReadinessState};
 use model::condition::Code;
 use model::table::{Risk, SwitchKind};
 use proto::v1::{AdvanceSwitchReply, Readiness, SourcePosition, SwitchCheck, SwitchOutcome};
@@ -94,7 +94,19 @@ fn print_text(args: &SwitchArgs, reports: &[Report]) -> Result<(), Failure> {
             print_lines(&[report.next_step()])?;
         }
     }
-    failure.map_or(Ok(()), Err)
+    failure.or_else(|| not_ready(reports)).map_or(Ok(()), Err)
+}
+
+/// Nothing stops the failover of a standby that is not ready, but its dry run fails, so that scripts notice.
+fn not_ready(reports: &[Report]) -> Option<Failure> {
+    let is_not_ready = |report: &&Report| report.standby_state() == Some(ReadinessState::NotReady);
+    let routes = Vec::from_iter(reports.iter().filter(is_not_ready).map(|report| &report.selected.route.name));
+    let subject = if routes.len() == 1 { "route" } else { "routes" };
+    let text = format!(
+        "a failover would pass, but would harm the applications of {subject} {}; nothing was changed",
+        listed(&routes)
+    );
+    (!routes.is_empty()).then(|| Failure { label: "not ready", ..Failure::conflict(text) })
 }
 
 fn print_json(args: &SwitchArgs, reports: &[Report]) -> Result<(), Failure> {
@@ -110,7 +122,7 @@ fn print_json(args: &SwitchArgs, reports: &[Report]) -> Result<(), Failure> {
     } else if let Some(report) = reports.iter().find(has_result) {
         print::json(&report.json())?;
     }
-    failure_of_all(args, reports, |report| report.ending.failure()).map_or(Ok(()), Err)
+    failure_of_all(args, reports, |report| report.ending.failure()).or_else(|| not_ready(reports)).map_or(Ok(()), Err)
 }
 
 /// The failure of a dry run says whether it is enough to stop the applications.
@@ -178,6 +190,10 @@ impl Report {
         let Selected { route, plan, .. } = &self.selected;
         let applies = plan.is_failover() && plan.is_whole() && matches!(self.ending, Ending::Ready);
         if applies { route.readiness.as_ref() } else { None }
+    }
+
+    fn standby_state(&self) -> Option<ReadinessState> {
+        self.readiness().filter(|readiness| readiness.is_standby()).map(Readiness::state)
     }
 
     /// For readers who get the checks next.
@@ -380,7 +396,7 @@ impl Report {
                 Ending::SwitchedBefore => "switched-before",
                 Ending::Rolling => "rolling",
                 Ending::Detached => "started",
-                Ending::Ready => "ready",
+                Ending::Ready => self.standby_state().unwrap_or(ReadinessState::Ready).name(),
                 Ending::Refused { .. } | Ending::Failed(_) => "failed",
             },
             readiness: self.readiness().map(ReadinessFields::from),

@@ -78,6 +78,7 @@ pub async fn routes(fleet: &Fleet, args: &SwitchArgs) -> Result<(Vec<Route>, Vec
     }
     let (from, to) = args.from.as_ref().zip(args.to.as_ref()).expect("clap requires both without a name");
     let mut meant = Vec::new();
+    let mut has_feeds = false;
     for route in all.iter().filter(|route| route.source == from.as_str()) {
         if route.target != to.as_str() {
             if !route.switched {
@@ -88,6 +89,9 @@ pub async fn routes(fleet: &Fleet, args: &SwitchArgs) -> Result<(Vec<Route>, Vec
             }
         } else if route.spec().options.provenance == Provenance::Header {
             output::note(format!("note: route {} has --provenance header and needs no switch", route.name));
+        } else if route.is_feed() && !route.switched && route.switches.is_empty() && route.rolling_with.is_empty() {
+            output::note(format!("note: route {} is a feed, and is left out; to switch it, name it", route.name));
+            has_feeds = true;
         } else {
             meant.push(route.clone());
         }
@@ -99,8 +103,9 @@ pub async fn routes(fleet: &Fleet, args: &SwitchArgs) -> Result<(Vec<Route>, Vec
             let text = format!("there is no route to switch, because no route uses a cluster {unused}{hint}");
             return Err(Failure::new(Exit::NotFound, text));
         }
+        let noun = if has_feeds { "standby" } else { "route" };
         let text =
-            format!("there is no route to switch from cluster {from} to cluster {to}: see `replisome route list`");
+            format!("there is no {noun} to switch from cluster {from} to cluster {to}: see `replisome route list`");
         return Err(Failure::new(Exit::NotFound, text));
     }
     Ok((meant, all))

@@ -1,7 +1,7 @@
 //! Turns the settings of MirrorMaker 2's connectors for one direction into a route that copies the same topics under the same
 //! names. The rules are those of Kafka 4: `MirrorSourceConnector.shouldReplicateTopic`, and the classes named below.
 
-use common::protection::{Protection, Protections};
+use common::protection::{ALL_GROUPS, Protection, Protections};
 
 use super::commands::Route;
 use super::keys::{Entry, Keys};
@@ -14,6 +14,7 @@ const EXCLUDED: [&str; 3] = [r"mm2.*\.internal", r".*\.replica", "__.*"];
 /// The default of `groups.exclude` (`DefaultGroupFilter`).
 const EXCLUDED_GROUPS: [&str; 3] = ["console-consumer-.*", "connect-.*", "__.*"];
 
+const EXCLUDE: [&str; 2] = ["groups.exclude", "groups.blacklist"];
 const SYNC_GROUPS: &str = "sync.group.offsets.enabled";
 
 const DEFAULT_POLICY: &str = "org.apache.kafka.connect.mirror.DefaultReplicationPolicy";
@@ -141,13 +142,17 @@ impl Flow<'_> {
 
     /// The groups to keep at the target, and those to exclude.
     fn groups(&self, keys: &mut Keys<'_>) -> (Vec<String>, Vec<String>) {
-        const EXCLUDE: [&str; 2] = ["groups.exclude", "groups.blacklist"];
+        if keys.peek(&(self.keys_of)(SYNC_GROUPS)).is_none() {
+            // The route decides. `.*` names no group: it would also take over the target's own groups.
+            let named = self.patterns(keys, &["groups"], &[]).into_iter().filter(|pattern| pattern != ALL_GROUPS);
+            return (named.collect(), self.patterns(keys, &EXCLUDE, &EXCLUDED_GROUPS));
+        }
         let is_on = self.take_bool(keys, SYNC_GROUPS);
-        let groups = if is_on { self.patterns(keys, &["groups"], &[".*"]) } else { Vec::new() };
+        let groups = if is_on { self.patterns(keys, &["groups"], &[ALL_GROUPS]) } else { Vec::new() };
         if groups.is_empty() {
             for name in ["groups", EXCLUDE[0], EXCLUDE[1]] {
-                let why = "MirrorMaker 2 commits the offsets of no group at the target (sync.group.offsets.enabled); to select \
-                           some, set groups of a route";
+                let why = "MirrorMaker 2 commits the offsets of no group at the target (sync.group.offsets.enabled), and \
+                           neither does the route; to select some, set its groups";
                 keys.pass(&(self.keys_of)(name), why);
             }
             return (groups, Vec::new());

@@ -202,6 +202,11 @@ pub(crate) fn as_added<'a>(state: &'a State, (name, added): &Incarnation) -> Res
     state.routes().get(name).filter(|route| route.offsets_since == *added).ok_or(Stop::Done)
 }
 
+/// The route, unless it is being removed, was switched, or was replaced by a route with the same name.
+pub(crate) fn current_route<'a>(state: &'a State, (name, incarnation): &Incarnation) -> Option<&'a Route> {
+    state.routes().get(name).filter(|route| route.incarnation == *incarnation && route.is_active())
+}
+
 struct Driver<T: RouteTask> {
     route: Incarnation,
     new_task: Arc<dyn Fn(Incarnation) -> T + Send + Sync>,

@@ -38,6 +38,7 @@ pub mod marks;
 pub mod offset_lookup;
 pub mod open_transactions;
 pub mod purges;
+pub mod readers;
 mod retire;
 pub mod schemas;
 pub mod stranded;

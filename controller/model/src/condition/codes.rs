@@ -192,7 +192,7 @@ codes! {
     /// The latest committed offsets of a group are not at the target yet.
     GroupsBehind = "groups-behind" => Rule::at_switch(Groups).waits("groups"),
     /// A group is further at the target than at the source, and would skip records.
-    GroupsAhead = "groups-ahead" => Rule::at_switch(Groups).stops("groups", Risk::GroupsAhead).noted(),
+    GroupsAhead = "groups-ahead" => Rule::at_switch(Groups).stops("groups", Risk::GroupsAhead).noted().remark(),
     /// A group would miss records that it has not read.
     UnreadRecords = "unread-records" =>
         Rule::at_switch(Groups).stops("groups", Risk::UnreadRecords).noted(),
@@ -218,7 +218,7 @@ codes! {
     RepeatedRecords = "repeated-records" => Rule::at_switch(Groups).stops("groups", Risk::RepeatedRecords),
     /// Groups read the topics of a route that does not keep their offsets, or may not.
     GroupsUnselected = "groups-unselected" =>
-        Rule::at_switch(Groups).stops("other-groups", Risk::UnreadRecords).noted().needs(BothClusters),
+        Rule::at_switch(Groups).stops("other-groups", Risk::UnreadRecords).noted_for_standbys().needs(BothClusters),
     /// A group can read records again.
     GroupsRepeat = "groups-repeat" => Rule::at_switch(Groups).stops("groups", Risk::RepeatedRecords),
     /// The route copies the offsets of no group, or not all offsets of a group.
@@ -247,7 +247,7 @@ codes! {
     // Settings of target topics
 
     /// A target topic has more partitions than its source, so producers send keys to other partitions after a switch.
-    TargetWider = "target-wider" => Rule::at_switch(Topics).stops("partitions", Risk::StaleKeys).needs(Target).action("differs").noted(),
+    TargetWider = "target-wider" => Rule::at_switch(Topics).stops("partitions", Risk::StaleKeys).needs(Target).action("differs").noted_for_standbys(),
     /// A target topic deletes or compacts records that its source keeps.
     TargetKeepsLess = "target-keeps-less" =>
         Rule::new(Topics, Critical).stops("retention", Risk::LostRecords).action("differs").needs(BothClusters),
@@ -313,7 +313,7 @@ codes! {
     /// After a failover, the state of a Kafka Streams application may not match its offsets and its input.
     StreamsState = "streams-state" => Rule::at_switch(Topics).warns("streams").only_at(Failover),
     /// A route keeps the group of a Kafka Streams application, but leaves out changelogs with its state.
-    ChangelogsExcluded = "changelogs-excluded" => Rule::at_switch(Topics).warns("streams").noted(),
+    ChangelogsExcluded = "changelogs-excluded" => Rule::at_switch(Topics).needed_by_applications("streams"),
     /// After a failover, the target can have only a part of a transaction, and transactional applications can repeat output.
     TransactionsTorn = "transactions-torn" => Rule::at_switch(Topics).warns("transactions").only_at(Failover),
     /// A route with `--consistent on` has no consistent point, so its failover would be an ordinary one.
@@ -346,16 +346,16 @@ codes! {
     /// With `--acls on`, the ACLs of the target do not follow the source.
     AclsNotSynced = "acls-not-synced" => Rule::new(Topics, Warning),
     /// The target lacks ACLs that applications have at the source.
-    AclsMissing = "acls-missing" => Rule::at_switch(Clusters).warns("permissions").action("lacks").noted(),
+    AclsMissing = "acls-missing" => Rule::at_switch(Clusters).needed_by_applications("permissions").action("lacks"),
     /// The target has ACLs that the source has withdrawn or never had.
     AclsExtra = "acls-extra" => Rule::at_switch(Clusters).warns("withdrawn-permissions").action("extra").noted(),
     /// Somebody can read copies who may not read their originals.
     TopicsExposed = "topics-exposed" =>
         Rule::at_switch(Topics).stops_until_named("readers-of-copies").action("extra").noted().needs(BothClusters),
     /// The target lacks SCRAM users of the source.
-    UsersMissing = "users-missing" => Rule::at_switch(Clusters).warns("users").action("lacks").noted(),
+    UsersMissing = "users-missing" => Rule::at_switch(Clusters).needed_by_applications("users").action("lacks"),
     /// The target lacks quotas that applications have at the source.
-    QuotasMissing = "quotas-missing" => Rule::at_switch(Clusters).warns("quotas").action("lacks").noted(),
+    QuotasMissing = "quotas-missing" => Rule::at_switch(Clusters).warns("quotas").action("lacks").noted_for_standbys(),
 
     // The fence
 

@@ -13,6 +13,8 @@ pub struct Rule {
     pub severity: Option<Severity>,
     /// Whether `status` has a note, and no problem, if the state is unknown or there is no severity.
     pub is_noted: bool,
+    /// Whether it matters only to applications that move, so that `status` and plans leave it out for a feed.
+    pub is_for_standbys: bool,
     /// Whether the names of its conditions are sentences, which follow the detail.
     pub has_sentences: bool,
     pub if_failed: Effect,
@@ -92,6 +94,7 @@ impl Rule {
             area,
             severity: None,
             is_noted: false,
+            is_for_standbys: false,
             has_sentences: false,
             if_failed: Effect::None,
             if_unknown: Effect::None,
@@ -109,6 +112,11 @@ impl Rule {
 
     pub const fn noted(self) -> Self {
         Self { is_noted: true, ..self }
+    }
+
+    /// Like `noted`, but not for a feed.
+    pub const fn noted_for_standbys(self) -> Self {
+        Self { is_for_standbys: true, ..self.noted() }
     }
 
     pub const fn only_at(self, occasion: Occasion) -> Self {
@@ -142,6 +150,11 @@ impl Rule {
     /// The switch waits while the state is unknown.
     pub const fn stops(self, check: &'static str, risk: Risk) -> Self {
         Self { risk: Some(risk), ..self.stops_until_named(check) }
+    }
+
+    /// For what applications need at the target. It can stay unknown for good, so that only warns.
+    pub const fn needed_by_applications(self, check: &'static str) -> Self {
+        self.stops_until_named(check).if_unknown(Effect::Warn).noted_for_standbys()
     }
 
     /// Like `stops`, for a harm that no risk stands for.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::plural::{and_more, counted, listed};
+use common::route_options::Purpose;
 use proto::v1::{self, CheckOutcome};
 
 use super::{Code, Condition, ConditionState, Effect, NAMES_MAX};
@@ -29,6 +30,11 @@ impl Condition {
             topics: self.topic_names(),
             workers: self.scope.workers.clone(),
         })
+    }
+
+    /// Whether `status` and plans show it for a route with this purpose.
+    pub fn concerns(&self, purpose: Purpose) -> bool {
+        purpose != Purpose::Feed || !self.code.rule().is_for_standbys
     }
 
     /// Whether a switch lists it: it matters to applications, and has a detail.

@@ -13,6 +13,7 @@ use super::groups::{Group, Groups, Role};
 use super::observation::Observation;
 use super::progress::GroupOffset;
 use crate::condition::{Code, Condition, Effect, remedy_by_example};
+use crate::table::SwitchPlan;
 
 /// The groups that read topics of the switch and topics that stay.
 pub(super) fn split(observed: &Observation) -> Vec<Condition> {
@@ -47,7 +48,7 @@ fn remedy_if_stayed(first: &Group, names: &[String], route: &RouteName, target: 
 }
 
 /// One line for the groups with the same finding, the most severe ones first.
-pub(super) fn all(observed: &Observation, lacks_source: bool, unread_bound: &str) -> Vec<Condition> {
+pub(super) fn all(observed: &Observation, plan: &SwitchPlan, lacks_source: bool, unread_bound: &str) -> Vec<Condition> {
     let Some(groups) = observed.groups.as_deref() else {
         let detail = "the route keeps no groups, so consumers do not continue at the target where they stopped";
         return Vec::from_iter(
@@ -65,10 +66,11 @@ pub(super) fn all(observed: &Observation, lacks_source: bool, unread_bound: &str
             conditions.extend(streams_state_condition(group, &groups.source));
         }
         if group.role.needs_offsets() {
-            conditions.extend(findings(group, outage, unread_bound));
+            conditions.extend(findings(group, plan, outage, unread_bound));
         }
         if conditions.is_empty() {
-            conditions.push(Condition::ok(Code::GroupsBehind, "synced"));
+            let detail = if lacks_source { "synced when the source last responded" } else { "synced" };
+            conditions.push(Condition::ok(Code::GroupsBehind, detail));
         }
         for condition in conditions {
             let key = (condition.code.rule().effect(condition.state), condition.detail.clone());
@@ -91,7 +93,9 @@ pub(super) fn all(observed: &Observation, lacks_source: bool, unread_bound: &str
         merged
     });
     // The last sync can have succeeded just before the outage, and groups can have committed since.
-    let unread = outage.or(groups.unread.as_deref()).map(|why| Condition::unknown(Code::GroupSyncFailed, why));
+    let has_last_results = plan.is_failover() && lacks_source && groups.age.is_some();
+    let why_unread = if has_last_results { None } else { outage.or(groups.unread.as_deref()) };
+    let unread = why_unread.map(|why| Condition::unknown(Code::GroupSyncFailed, why));
     let mut conditions: Vec<Condition> = unread.into_iter().chain(found).collect();
     if conditions.is_empty() {
         conditions
@@ -146,24 +150,24 @@ fn streams_state_condition(group: &Group, source: &ClusterName) -> Option<Condit
         .then(|| Condition::failed(Code::RepeatedRecords, detail, format!("let it catch up at cluster {source} first")))
 }
 
-fn findings(group: &Group, outage: Option<&str>, unread_bound: &str) -> Vec<Condition> {
+fn findings(group: &Group, plan: &SwitchPlan, outage: Option<&str>, unread_bound: &str) -> Vec<Condition> {
     if group.is_unsupported {
         let detail = format!("the offsets cannot move, so unread records can be skipped: {}", group.trouble);
         return vec![Condition::failed(Code::UnreadRecords, detail, "")];
     }
     let mut conditions = Vec::new();
-    let is_in_use = group.state == GroupState::InUse;
+    let is_in_use = group.state == GroupState::InUse && !group.is_replaced();
     let lead = |offset: &GroupOffset| {
         u64::try_from(offset.stored_offset? - offset.target_offset?).ok().filter(|lead| *lead > 0)
     };
     let ahead: u64 = group.offsets.iter().filter_map(lead).sum();
-    if group.may_be_set_back && ahead > 0 && group.has_members_at_target {
+    if group.is_replaced() {
+        let detail = "has offsets of its own at the target, which the switch replaces by those of the source";
+        conditions.push(Condition::ok(Code::GroupsAhead, detail));
+    } else if plan.is_failover() && group.is_replaceable && ahead > 0 && group.has_members_at_target {
         let detail = format!("has members at the target, which are {} ahead", counted(grouped(ahead), "record"));
         let remedy = "if they are a test, stop them first, so that the failover sets the group back";
         conditions.push(Condition::failed(Code::GroupsAhead, detail, remedy));
-    } else if group.may_be_set_back && ahead > 0 {
-        let detail = "has read on at the target, and is set back to its last translated offsets";
-        conditions.push(Condition::ok(Code::GroupsAhead, detail));
     } else if is_in_use {
         conditions.push(in_use(group, ahead));
     } else if ahead > 0 && group.state != GroupState::Copying || group.has_own_state(GroupState::Ahead) {
@@ -179,7 +183,8 @@ fn findings(group: &Group, outage: Option<&str>, unread_bound: &str) -> Vec<Cond
     if missing > 0 {
         let unread = counted_with(grouped(missing), "unread record", ["is", "are"]);
         let detail = format!("{unread_bound}{unread} not at the target");
-        conditions.push(Condition::failed(Code::UnreadRecords, detail, ""));
+        let if_abandoned = if plan.is_failover() || group.has_members { "" } else { &group.remedy_if_abandoned };
+        conditions.push(Condition::failed(Code::UnreadRecords, detail, if_abandoned));
     }
     if group.skipped_max > 0 && !is_in_use {
         let records = counted(grouped(group.skipped_max), "record");

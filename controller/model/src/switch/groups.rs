@@ -23,6 +23,8 @@ pub(super) struct Groups {
     pub target: ClusterName,
     /// Whether it is the planned end or cancel of a rolling switch.
     pub ends_rolling: bool,
+    /// Whether groups without members at the target get their translations, whoever has committed there.
+    replaces_offsets: bool,
 }
 
 /// A group that reads topics of the switch.
@@ -43,10 +45,11 @@ pub(super) struct Group {
     pub kept_by: BTreeSet<TopicName>,
     pub has_members: bool,
     pub has_members_at_target: bool,
-    /// Whether nobody has named it, and it has progress of its own in both clusters.
+    /// Whether it has progress of its own in both clusters.
     pub has_own_offsets: bool,
-    /// Whether this is a failover that takes back what others have committed at the target, unless it has members there.
-    pub may_be_set_back: bool,
+    /// Whether the switch replaces what others have committed at the target, unless it has members there.
+    pub is_replaceable: bool,
+    is_translated: bool,
     /// Whether it stays at the end of a rolling switch, because it would read records again.
     pub stays_inexact: bool,
     /// Whether it belongs to a Kafka Streams application whose internal topics are switched.
@@ -56,6 +59,8 @@ pub(super) struct Group {
     pub role: Role,
     /// What the leader advises if it is in use, ahead or held.
     pub remedy: String,
+    /// How to leave it out.
+    pub remedy_if_abandoned: String,
 }
 
 /// What a switch means for a group.
@@ -77,6 +82,11 @@ pub(super) enum Role {
 impl Observation {
     pub(super) fn groups(&self) -> impl Iterator<Item = &Group> {
         self.groups.iter().flat_map(|groups| &groups.all)
+    }
+
+    /// See `Groups::replaces_offsets`.
+    pub fn replaces_offsets(&self) -> bool {
+        self.groups.as_ref().is_some_and(|groups| groups.replaces_offsets)
     }
 
     fn arriving_groups(&self) -> impl Iterator<Item = &Group> {
@@ -139,6 +149,8 @@ impl Groups {
         let elsewhere = route.topics.iter().filter(|topic| topic.phase == Phase::Switched || topic.is_rolling);
         let elsewhere = BTreeSet::from_iter(elsewhere.map(|topic| &topic.name));
         let ends_rolling = route.moving_topics(plan).any(|topic| topic.is_rolling);
+        // During a rolling switch, applications are expected at the target, so commits there are no tests.
+        let replaces_offsets = plan.is_failover() || !ends_rolling && !plan.accepts(Code::GroupsAhead);
         let staying = staying_topics(route, synced, plan);
         let one_way = route.moving_topics(plan).filter(|topic| !topic.is_rolling);
         let streams_applications = BTreeSet::from_iter(
@@ -151,10 +163,12 @@ impl Groups {
                 continue;
             }
             let one_way = offsets.iter().filter(|offset| !elsewhere.contains(&offset.topic));
+            // A failover goes by the last results.
+            let failure = row.sync_failure.as_ref().filter(|_| !plan.is_failover());
             let mut group = Group {
                 name: row.name.clone(),
-                state: row.state,
-                trouble: row.trouble.clone(),
+                state: if failure.is_some() { GroupState::Failing } else { row.state },
+                trouble: failure.unwrap_or(&row.trouble).clone(),
                 is_unsupported: row.is_unsupported,
                 staying: staying[row.name.as_str()].clone(),
                 left_out: row.left_out.iter().filter(|topic| !elsewhere.contains(topic)).cloned().collect(),
@@ -162,13 +176,15 @@ impl Groups {
                 has_members: row.has_members_at_source,
                 has_members_at_target: row.has_members_at_target,
                 has_own_offsets: row.has_own_offsets,
-                may_be_set_back: plan.is_failover() && row.has_translations,
+                is_replaceable: replaces_offsets && row.has_translations,
+                is_translated: row.is_translated,
                 stays_inexact: false,
                 moves_state: streams_applications.contains(row.name.as_str()),
                 skipped_max: if route.is_rolling { one_way.map(|offset| offset.preexisting_offsets).sum() } else { 0 },
                 offsets,
                 role: Role::Moves,
                 remedy: row.remedy.clone(),
+                remedy_if_abandoned: row.remedy_if_abandoned.clone(),
             };
             if row.has_moved {
                 group.role = Role::HasMoved;
@@ -184,6 +200,7 @@ impl Groups {
             source: route.settings.source.clone(),
             target: route.settings.target.clone(),
             ends_rolling: ends_rolling && !plan.is_failover(),
+            replaces_offsets,
         }
     }
 }
@@ -260,7 +277,16 @@ impl Group {
 
     /// Whether some offsets are still to be translated. The state shows only the most severe finding.
     pub fn is_behind(&self) -> bool {
-        self.has_own_state(GroupState::Copying) || self.offsets.iter().any(|offset| offset.target_offset.is_none())
+        self.has_own_state(GroupState::Copying)
+            || self.is_replaced() && !self.is_translated
+            || self.offsets.iter().any(|offset| offset.target_offset.is_none())
+    }
+
+    /// Whether the switch replaces offsets that somebody else has committed at the target.
+    pub fn is_replaced(&self) -> bool {
+        self.is_replaceable
+            && !self.has_members_at_target
+            && matches!(self.state, GroupState::InUse | GroupState::Ahead)
     }
 
     /// Whether it has this state, and not just because of the topics that stay.

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   draining ── copied and quiet? ── checks pass? ──> Pause
-//!   paused ──── workers stopped? ─── still copied? ── checks pass? ──> Complete
-//!                                      └── no ──> Drain
+//!   paused ──── workers stopped? ─── still copied? ── checks pass? ── CloseSource ── CheckReplicas ──> Complete
+//!                                      └── no ── ReadTarget ──> Drain
 //! ```
 //!
 //! The start of a rolling switch needs a low lag instead of a quiet source, and checks only before the pause. At its end,
@@ -64,6 +64,14 @@ pub enum Step {
     Stay(Obstacle),
     /// Check both clusters, and give the result to `on_cluster_checks`.
     CheckClusters,
+    /// Let the fence deny writes at the source, and read its end offsets again. Give this and the next two steps to
+    /// `on_result`, and call `next` at once.
+    CloseSource,
+    /// A broker of the source can fail after the checks, or shortly before the fence has closed.
+    CheckReplicas,
+    /// Producers may have started at the target, and no worker sees them during the pause. The reverse route would skip
+    /// their records if further copies followed them. Give their topics to `Observation::add_shared`.
+    ReadTarget,
     Pause,
     Drain,
     /// Start the reverse route.
@@ -91,6 +99,8 @@ pub struct Machine {
     /// The rolling topics when the quiet time began.
     rolling_before_quiet: RollingTopics,
     retry: Option<Retry>,
+    /// The step that was executed just now, and what it has found.
+    result: Option<(Step, Option<Obstacle>)>,
 }
 
 /// Why the last pause of a rolling switch was in vain.
@@ -123,6 +133,26 @@ impl Machine {
     }
 
     pub fn next(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        let result = self.result.take();
+        let step = self.advance(stage, plan, observed, now);
+        let first = match step {
+            Step::Drain if !observed.is_only_rolling(plan) => Step::ReadTarget,
+            Step::Complete if plan.is_planned() && observed.is_source_open => Step::CloseSource,
+            Step::Complete if plan.is_planned() && stage == Stage::Paused => Step::CheckReplicas,
+            _ => return step,
+        };
+        match result {
+            Some((executed, obstacle)) if executed == first => obstacle.map_or(step, Step::Stay),
+            _ => first,
+        }
+    }
+
+    /// It counts only for the next decision.
+    pub fn on_result(&mut self, step: Step, obstacle: Option<Obstacle>) {
+        self.result = Some((step, obstacle));
+    }
+
+    fn advance(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
         if stage == Stage::Draining {
             self.paused_since = None;
             match &self.retry {
@@ -261,7 +291,7 @@ impl Machine {
         let pauses_rolling_topics = is_only_rolling || !rolling.names.is_empty();
         if pauses_rolling_topics && can_resume && now - paused_since > ROLLING_PAUSE_MAX {
             let why = format!("route {route} was paused for {ROLLING_PAUSE_MAX:?} without a result, and copies again");
-            // With one-way topics, the caller reads the target and decides again.
+            // With one-way topics, this is decided again after `ReadTarget`.
             if self.retry.as_ref().is_none_or(|retry| retry.not_before <= now) {
                 self.retry_later(Obstacle::WaitingFor(why), now);
             }

@@ -29,13 +29,16 @@ impl Switch {
 
     pub fn observe(&mut self, seconds: u64, stage: Stage, observed: Observation) -> Step {
         let now = self.start + Duration::from_secs(seconds);
-        match self.machine.next(stage, &self.plan, &observed, now) {
-            Step::CheckClusters => {
-                self.machine.on_cluster_checks(vec![condition(Code::TargetReplaced, self.target)], now);
-                self.machine.next(stage, &self.plan, &observed, now)
-            }
-            step => step,
+        let mut step = self.machine.next(stage, &self.plan, &observed, now);
+        if step == Step::CheckClusters {
+            self.machine.on_cluster_checks(vec![condition(Code::TargetReplaced, self.target)], now);
+            step = self.machine.next(stage, &self.plan, &observed, now);
         }
+        if matches!(step, Step::CheckReplicas | Step::ReadTarget) {
+            self.machine.on_result(step, None);
+            step = self.machine.next(stage, &self.plan, &observed, now);
+        }
+        step
     }
 }
 
@@ -170,4 +173,37 @@ fn a_topic_that_waits_for_a_recovery_does_not_keep_the_checks_from_refusing() {
     let stranded = condition(Code::StrandedRecords, ConditionState::Failed);
     switch.machine.on_cluster_checks(vec![stranded], switch.start);
     assert_refuses(switch.at(1, Stage::Draining, &progress), "--accept stranded-records");
+}
+
+#[test]
+fn a_planned_switch_closes_the_source_and_then_checks_its_replicas_before_each_attempt() {
+    let Switch { mut machine, plan, start, .. } = Switch::new(false);
+    let mut progress = released(Lag::ZERO);
+    progress.settings.options.fence = true;
+    let mut observed = Observation::of(&progress, &plan);
+    machine.on_cluster_checks(Vec::new(), start);
+    let mut after = |result: Option<(Step, Option<Obstacle>)>, observed: &Observation| {
+        result.into_iter().for_each(|(step, obstacle)| machine.on_result(step, obstacle));
+        machine.next(Stage::Paused, &plan, observed, start)
+    };
+    let obstacle = Obstacle::WaitingFor("a broker".to_owned());
+    assert_eq!(after(None, &observed), Step::CloseSource);
+    assert_eq!(after(Some((Step::CloseSource, Some(obstacle.clone()))), &observed), Step::Stay(obstacle.clone()));
+    observed.is_source_open = false;
+    assert_eq!(after(Some((Step::CloseSource, None)), &observed), Step::CheckReplicas);
+    assert_eq!(after(Some((Step::CheckReplicas, Some(obstacle.clone()))), &observed), Step::Stay(obstacle));
+    assert_eq!(after(Some((Step::CheckReplicas, None)), &observed), Step::Complete);
+    assert_eq!(after(None, &observed), Step::CheckReplicas);
+}
+
+#[test]
+fn a_switch_drains_again_only_if_no_producer_has_started_at_the_target() {
+    let Switch { mut machine, plan, start, .. } = Switch::new(false);
+    let mut observed = Observation::of(&released(Lag::new(5, Basis::Current)), &plan);
+    assert_eq!(machine.next(Stage::Paused, &plan, &observed, start), Step::ReadTarget);
+    machine.on_result(Step::ReadTarget, None);
+    assert_eq!(machine.next(Stage::Paused, &plan, &observed, start), Step::Drain);
+    observed.add_shared(&["a".parse().unwrap()].into());
+    machine.on_result(Step::ReadTarget, None);
+    assert_refuses(machine.next(Stage::Paused, &plan, &observed, start), "since their pause");
 }

@@ -8,7 +8,7 @@ use common::ids::{ClusterName, Partition, RouteName, TopicName};
 use common::lag::{Basis, Lag};
 use common::plural::listed;
 use common::protection::Protection;
-use common::reason::Reason;
+use common::reason::{Reason, Side};
 use common::record_rules::RecordFilter;
 use common::states::{OffsetsState, RouteState};
 
@@ -36,6 +36,8 @@ pub struct Observation {
     /// How far each partition is copied at least.
     pub positions: Vec<SourcePosition>,
     pub(super) has_workers: bool,
+    /// Whether the route has the fence, and that does not deny writes at the source yet.
+    pub is_source_open: bool,
     /// Whether a partition has no worker, or its worker does not copy it.
     pub(super) has_stalls: bool,
     /// Whether a worker fills a target for identical offsets, or has not reported yet whether it must.
@@ -114,6 +116,7 @@ impl Observation {
             source_seen_ms: route.source_seen_ms,
             positions: Vec::new(),
             has_workers: false,
+            is_source_open: settings.options.fence,
             has_stalls: false,
             is_preparing: false,
             topics: Topics::default(),
@@ -150,7 +153,10 @@ impl Observation {
         // Even if the new topic is empty, groups would get the records of the deleted one.
         let awaits_decision = topic.is_source_recreated && reason.as_ref().is_some_and(|reason| !reason.heals());
         let may_lag_by_copies = ends_rolling && !is_paused && reason.is_none() && lag.current().is_some();
-        let mut is_behind = *lag != Lag::ZERO && !may_lag_by_copies || awaits_decision;
+        // Even if it is empty, applications would find its target unprotected, unsuitable or absent.
+        let awaits_first_copy = topic.partitions.is_empty()
+            && reason.as_ref().is_some_and(|reason| *reason != Reason::TopicMissing { side: Side::Source });
+        let mut is_behind = *lag != Lag::ZERO && !may_lag_by_copies || awaits_decision || awaits_first_copy;
         // The source of a rolling topic is never confirmed without all partitions, even if the further ones are empty.
         if (is_behind || ends_rolling)
             && let Some(Reason::TooFewPartitions { topic: target, source, .. }) = reason

@@ -75,11 +75,15 @@ pub struct SyncedGroups {
 #[derive(Clone, Debug)]
 pub struct GroupProgress {
     pub name: String,
-    /// By all topics of the route.
+    /// By all topics of the route, as of the last sync that has succeeded.
     pub state: GroupState,
     pub trouble: String,
+    /// Why the syncs since then have failed.
+    pub sync_failure: Option<String>,
     /// What to do if it is in use, ahead or held.
     pub remedy: String,
+    /// How to leave it out, if it would miss records.
+    pub remedy_if_abandoned: String,
     /// Whether its offsets cannot move, however long a switch waits.
     pub is_unsupported: bool,
     /// Whether the target is its home.
@@ -88,10 +92,11 @@ pub struct GroupProgress {
     pub move_refusal: Option<String>,
     pub has_members_at_source: bool,
     pub has_members_at_target: bool,
-    /// Whether nobody has named it, and it has progress of its own in both clusters.
+    /// Whether it has progress of its own in both clusters.
     pub has_own_offsets: bool,
-    /// Whether the table has offsets to which a failover can set it back.
+    /// Whether the table has translated offsets that a switch can give it, and whether the last sync has completed them.
     pub has_translations: bool,
+    pub is_translated: bool,
     pub offsets: Vec<GroupOffset>,
     /// Its other topics: those whose offsets no route syncs, and those that other routes go on copying from its home.
     pub left_out: Vec<TopicName>,

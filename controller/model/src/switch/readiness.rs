@@ -69,8 +69,12 @@ fn switch_conditions(observed: &Observation, clusters: &[Condition], plan: &Swit
     let unread_bound = if is_shared || !observed.topics.offsets.is_empty() { "at most " } else { "" };
     let mut conditions = group_conditions::split(observed);
     conditions.extend(records(observed, plan));
+    if plan.is_failover() && lacks_source {
+        // The check of the source says that, and the line about the records has the last known lag.
+        conditions.retain(|condition| condition.code != Code::InspectionFailed);
+    }
     conditions.extend(offsets(observed, plan));
-    conditions.extend(group_conditions::all(observed, lacks_source, unread_bound));
+    conditions.extend(group_conditions::all(observed, plan, lacks_source, unread_bound));
     // Nobody sees other producers at a target that does not respond.
     let lacks_target = states(Code::TargetReplaced).any(|state| state == ConditionState::Unknown);
     conditions.extend(Some(writers(observed)).filter(|found| !lacks_target || found.state != ConditionState::Ok));

@@ -1,16 +1,15 @@
-//! Whether a route is ready for a failover, and whether it is meant for one. Pure.
+//! Whether a route is ready for a failover. Pure.
 //!
 //! ```text
 //!   the leader's last results ──┬──> evaluate ──> the row of the route ──> status, console, metric, dry run
 //!   the failures of a dry run ──┘
 //! ```
 //!
-//! The verdict stops no failover. Traffic, and what every failover does to applications, do not count. Neither does
+//! What makes a route not ready also stops its planned switch, but no failover. Traffic, and what every failover does to applications, do not count. Neither does
 //! the silence of the source: the verdict then stays what it was at the last response.
 
 use std::collections::BTreeSet;
 
-use common::protection::Protection;
 use proto::v1::{Readiness, Route};
 
 use crate::condition::{Code, Condition, ConditionState, Effect};
@@ -19,15 +18,6 @@ use crate::condition::{Code, Condition, ConditionState, Effect};
 const BEHIND_SECONDS_MAX: f64 = 300.0;
 
 pub type Finding = (Code, ConditionState);
-
-/// What the table and the clusters show about the use of a route's target.
-#[derive(Clone, Copy, Default)]
-pub struct TargetUse {
-    /// Whether another route writes one of its topics.
-    pub is_shared: bool,
-    /// Whether groups that the source does not have read the copies.
-    pub has_own_readers: bool,
-}
 
 /// The verdict by the figures of a route, and by what its checks have found. `no_standby` stays empty.
 pub fn evaluate(route: &Route, findings: impl IntoIterator<Item = Finding>) -> Readiness {
@@ -57,46 +47,15 @@ pub fn failures<'a>(conditions: impl IntoIterator<Item = &'a Condition>) -> Vec<
     failed.map(|condition| (condition.code, condition.state)).collect()
 }
 
-/// Why applications are not expected to move to the target. An option that only a standby needs outweighs what the
-/// clusters suggest.
-pub fn why_no_standby(route: &Route, target: TargetUse) -> Option<&'static str> {
-    let options = route.spec().options;
-    let keeps_groups = !route.groups.is_empty();
-    let names_groups = keeps_groups && !route.chosen.iter().any(|name| name == Protection::Groups.name());
-    if route.drill().is_some() {
-        Some("it belongs to a drill")
-    } else if options.fence {
-        None
-    } else if !route.rename.is_empty() {
-        Some("it renames topics")
-    } else if !options.record_filter().is_empty() {
-        Some("it filters records")
-    } else if target.is_shared {
-        Some("other routes write the same topics")
-    } else if names_groups || options.keeps_offsets() {
-        None
-    } else if !keeps_groups {
-        Some("it keeps no groups")
-    } else if target.has_own_readers && route.way_back_of.is_empty() {
-        Some("other groups read the copies, and it has no --groups")
-    } else {
-        None
-    }
-}
-
 /// Whether a lasting finding means that applications could not start at the target, or would get wrong records there.
 fn harms_applications(code: Code) -> bool {
     let rule = code.rule();
     match code {
+        // A planned switch waits until the target is consistent and has the schemas. For groups, it has codes of its own.
+        Code::NotConsistent | Code::SchemasPending | Code::GroupsDiverged => true,
         // The rules below would leave these out.
-        Code::AclsMissing
-        | Code::UsersMissing
-        | Code::WritesDenied
-        | Code::ChangelogsExcluded
-        | Code::NotConsistent
-        | Code::SchemasPending
-        | Code::GroupsDiverged
-        | Code::TargetReplaced => true,
+        Code::WritesDenied | Code::TargetReplaced => true,
+        _ if rule.is_for_standbys => rule.if_failed == Effect::Stop,
         // What stops a switch without a risk to records, as a wider audience does, is no concern in a disaster.
         _ if rule.is_acceptable && rule.risk.is_none() => false,
         _ => rule.if_failed == Effect::Stop && (rule.severity.is_some() || rule.is_noted),
@@ -114,6 +73,9 @@ fn findings_in_figures(route: &Route, has_source: bool) -> Vec<Finding> {
         false => at_last_response.map(|(seen_ms, point_ms)| (seen_ms - point_ms) as f64 / 1e3),
     };
     match rpo_seconds {
+        None if route.lag_seconds > Some(BEHIND_SECONDS_MAX) => {
+            findings.push((Code::RecordsBehind, ConditionState::Failed))
+        }
         None => findings.push((Code::RecordsBehind, ConditionState::Unknown)),
         Some(seconds) if seconds > BEHIND_SECONDS_MAX => findings.push((Code::RecordsBehind, ConditionState::Failed)),
         Some(_) => {}

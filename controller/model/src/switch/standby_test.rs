@@ -1,8 +1,8 @@
 use common::states::ReadinessState::{self, NotReady, Ready, Unknown};
-use proto::v1::{Route, RouteOptions};
+use proto::v1::Route;
 
-use super::standby::{Finding, TargetUse, evaluate, failures, why_no_standby};
-use crate::condition::{Code, Condition, ConditionState};
+use super::standby::{Finding, evaluate, failures};
+use crate::condition::{Code, Condition, ConditionState, Effect};
 
 fn healthy() -> Route {
     Route {
@@ -77,19 +77,9 @@ fn a_dry_run_adds_its_failures_and_keeps_the_last_results() {
 }
 
 #[test]
-fn a_route_is_a_standby_unless_it_or_its_target_shows_another_purpose() {
-    let read = TargetUse { has_own_readers: true, ..TargetUse::default() };
-    let renaming = Route { rename: "west.{topic}".into(), ..healthy() };
-    let fenced = Some(RouteOptions::from(common::route_options::RouteOptions { fence: true, ..Default::default() }));
-    for (route, target, is_standby) in [
-        (healthy(), TargetUse::default(), true),
-        (healthy(), read, false),
-        (healthy(), TargetUse { is_shared: true, ..TargetUse::default() }, false),
-        (Route { chosen: Vec::new(), ..healthy() }, read, true),
-        (Route { groups: Vec::new(), ..healthy() }, TargetUse::default(), false),
-        (renaming.clone(), TargetUse::default(), false),
-        (Route { options: fenced, ..renaming }, read, true),
-    ] {
-        assert_eq!(why_no_standby(&route, target).is_none(), is_standby, "{route:?}");
-    }
+fn what_makes_a_route_not_ready_stops_its_planned_switch() {
+    let is_not_ready = |code: &&Code| state(&healthy(), &[(**code, ConditionState::Failed)]) == NotReady;
+    let passes = |code: &&Code| !matches!(code.rule().if_failed, Effect::Stop | Effect::Wait);
+    let exceptions = Vec::from_iter(Code::ALL.iter().filter(is_not_ready).filter(passes).copied());
+    assert_eq!(exceptions, [Code::GroupsDiverged, Code::NotConsistent]);
 }

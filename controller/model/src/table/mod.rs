@@ -13,6 +13,7 @@
 //!              v
 //!            retired: groups of removed routes, not deleted yet            holds: missing workers keep partitions
 //!            left imports: subjects that may still be in IMPORT mode
+//!            former copies: the topics that removed routes have copied
 //!            identities: who has responded at the address of each cluster
 //!            fences: the ACLs with which the fleet denies writes to a cluster
 //!            balance: the budget for balancing moves       tokens: hashes of the secrets of people and scripts
@@ -51,6 +52,7 @@ pub use commands::beyond;
 pub use queries::active_cluster::NoActiveCluster;
 pub use queries::desired_state::DesiredState;
 pub use queries::direction::Direction;
+pub use queries::groups::OppositeRoute;
 pub use queries::invariants;
 pub use queries::phase::Phase;
 pub(crate) use queries::provenance_paths;

@@ -67,6 +67,22 @@ impl<'a> Topology<'a> {
         others.flat_map(|other| self.links_between(own, other, relation)).collect()
     }
 
+    /// The other routes that have copied records into a route's target topics, with one link for each topic. Omits those
+    /// whose records the route's own source has, too, because a group's offsets at that source cover them.
+    pub fn other_copies(&self, route: &RouteName) -> Vec<Link> {
+        let was_added_by_switch = self.state.routes().get(route).is_some_and(|row| row.settings.reverse_of.is_some());
+        let mut links = self.links(route, Relation::WritesTarget);
+        links.retain(|Link { own, other }| {
+            let has_copies = other.has_started && !own.target.id.contradicts(other.target.id);
+            // The source of a reverse route was the target before the switch, so it already has the records that were
+            // written to the present target until then.
+            let is_covered = other.phase == Phase::Switched
+                && (was_added_by_switch || self.is_reverse(own) || other.is_parallel_to(own));
+            has_copies && !is_covered && other.phase != Phase::Leaving && !own.is_recovery && !other.is_recovery
+        });
+        links
+    }
+
     /// The other flows into the target topics of a route, in any state.
     pub fn other_writers(&self, route: &RouteName) -> OtherWriters {
         let mut writers = OtherWriters::new();

@@ -8,9 +8,9 @@ use common::ids::{Partition, RouteName, RoutePartition, TopicName};
 use kafka_core::client::reader::Cancellation;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
-use leader::routes::groups::other_copies;
 use leader::routes::offset_lookup::{CopiedTopic, InexactReason, Lookup, LookupResult};
 use logs::translation::flows::Flows;
+use model::topology::Topology;
 use proto::v1;
 
 use crate::base::{Leadership, Server, parse};
@@ -74,7 +74,8 @@ pub async fn translate(
 /// The other routes with copies in each target topic.
 fn other_writers(leading: &Leadership, route: &RouteName) -> BTreeMap<TopicName, Vec<String>> {
     let mut writers: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for link in other_copies(&leading.handle.state(), route) {
+    let links = Topology::of(&leading.handle.state()).other_copies(route);
+    for link in links {
         writers.entry(link.own.target.topic).or_default().push(link.other.route.to_string());
     }
     writers

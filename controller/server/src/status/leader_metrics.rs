@@ -225,7 +225,12 @@ fn write_route(scrape: &mut Scrape, route: &v1::Route) {
     let v1::Route { name, source, target, pool, .. } = route;
     let name: Label<'_> = ("route", name);
     let engine = if route.engine() == v1::Engine::Batches { "batches" } else { "records" };
-    scrape.add(ROUTE_INFO, &[name, ("source", source), ("target", target), ("pool", pool), ("engine", &engine)], 1);
+    let purpose = if route.is_feed() { "feed" } else { "standby" };
+    scrape.add(
+        ROUTE_INFO,
+        &[name, ("source", source), ("target", target), ("pool", pool), ("engine", &engine), ("purpose", &purpose)],
+        1,
+    );
     for state in RouteState::ALL {
         scrape.add(ROUTE_STATE, &[name, ("state", &state)], route.state == state.name());
     }

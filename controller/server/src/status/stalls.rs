@@ -8,6 +8,7 @@ use common::reason::{Reason, Side, StopCause};
 use leader::routes::topics::deleted_topics::how_to_restore;
 use leader::routes::topics::notes::Notes;
 use model::condition::{Code, Condition};
+use model::name_matcher::pattern_of;
 use model::table::State;
 
 /// A topic or partition that is not copied.
@@ -24,6 +25,8 @@ pub struct Stall {
     pub similar: Vec<TopicName>,
     /// If the source has lost a topic that was copied: how to restore it.
     pub restore: Option<String>,
+    /// If it is not admitted: the patterns of the route's `--exclude`.
+    pub exclusions: Vec<String>,
 }
 
 /// Stalls with the same key are one problem. Those that end by themselves come last.
@@ -76,6 +79,10 @@ pub fn stalled_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> impl
                 Reason::TopicMissing { side: Side::Source } => how_to_restore(state, route, topic),
                 _ => None,
             },
+            exclusions: match reason {
+                Reason::NotAdmitted { .. } => state.routes()[route].settings.filter.exclude.clone(),
+                _ => Vec::new(),
+            },
         },
     )
 }
@@ -83,7 +90,15 @@ pub fn stalled_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> impl
 impl Stall {
     pub fn of_partition(id: &RoutePartition, reason: &Reason) -> Self {
         let RoutePartition { route, topic, partition } = id.clone();
-        Self { route, topic, partition: Some(partition), reason: reason.clone(), similar: Vec::new(), restore: None }
+        Self {
+            route,
+            topic,
+            partition: Some(partition),
+            reason: reason.clone(),
+            similar: Vec::new(),
+            restore: None,
+            exclusions: Vec::new(),
+        }
     }
 
     fn name(&self) -> String {
@@ -94,7 +109,7 @@ impl Stall {
 
 /// The remedy for a stall, and where one command can do that, for those of its route that are `alike`.
 fn remedy(stall: &Stall, alike: &[Stall]) -> String {
-    let Stall { route, topic, partition, reason, similar, restore } = stall;
+    let Stall { route, topic, partition, reason, similar, restore, exclusions } = stall;
     let of_topic = || command!("replisome topic resume --route {} {}", route, topic);
     let of_partition = |flag| of_topic().with("--partition", *partition).and(flag);
     let has_others = alike.iter().any(|other| other.route == *route && other.topic != *topic);
@@ -116,7 +131,11 @@ fn remedy(stall: &Stall, alike: &[Stall]) -> String {
             format!("for all such topics: {}, or {}", of_all("--continue"), of_all("--from-start"))
         }
         Reason::NotAdmitted { cause, .. } if has_others && *cause != StopCause::UnknownOwner => {
-            format!("to copy all such topics anyway: {}", of_all("--continue"))
+            let names =
+                Vec::from_iter(alike.iter().filter(|other| other.route == *route).map(|other| other.topic.to_string()));
+            let exclude = command!("replisome route update {}", route)
+                .with("--exclude", exclusions.iter().cloned().chain([pattern_of(&names)]));
+            format!("to leave out all such topics: {exclude}; to copy them anyway: {}", of_all("--continue"))
         }
         Reason::ForeignOffset { .. } if alike.len() == 1 => {
             format!("if the committed offset is correct: {}", of_partition("--continue"))

@@ -22,6 +22,8 @@ pub struct CurrentConditions {
 pub fn all(handle: &LeaderHandle, state: &State) -> CurrentConditions {
     let mut conditions = incident_conditions(state, &handle.incidents(state));
     conditions.extend(handle.conditions(state));
+    let purpose = |one: &Condition| Some(state.purpose(&one.scope.route.as_ref()?.parse().ok()?));
+    conditions.retain(|one| purpose(one).is_none_or(|purpose| one.concerns(purpose)));
     let (of_requests, of_targets) = conditions.into_iter().partition(|one| one.request_error.is_some());
     CurrentConditions { of_targets, of_requests }
 }
@@ -56,7 +58,7 @@ fn incident_conditions(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec
 
 /// For a producer that has moved early in a migration. Continues a remedy.
 fn advice_on_moves(state: &State, name: &RouteName, topic: &TopicName) -> String {
-    if can_roll(state, name, topic) {
+    if can_roll(state, name, topic) && !state.is_feed(name) {
         let switch = command!("replisome route switch {} --rolling --topic {}", name, topic);
         format!("; or let producers move one by one: {switch}")
     } else if state.rolling_of(name).is_some() {

@@ -11,9 +11,10 @@ use kafka_core::error::{Error, ErrorKind};
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::groups::homes::{Homes, Syncs};
-use leader::routes::groups::{GroupState, GroupStatus, Position, RereadReason, Running, SyncResult, other_copies};
+use leader::routes::groups::{GroupState, GroupStatus, Position, RereadReason, Running, SyncResult};
 use model::switch::progress::{GroupOffset, GroupProgress, SyncedGroups};
 use model::table::State;
+use model::topology::Topology;
 use proto::v1;
 use tokio::time::Instant;
 
@@ -90,7 +91,7 @@ pub async fn note_on_removal(
 ) -> Result<Option<String>, RequestError> {
     server
         .read_table(move |leading| {
-            let mut links = other_copies(&leading.handle.state(), &route);
+            let mut links = Topology::of(&leading.handle.state()).other_copies(&route);
             links.retain(|link| topic.as_ref().is_none_or(|topic| *topic == link.own.source.topic));
             let shared: BTreeSet<_> = links.iter().map(|link| (&link.other.route, &link.other.source.topic)).collect();
             let held = Some(RereadReason::HeldBy(route.clone()));
@@ -190,7 +191,7 @@ impl List<'_> {
     /// Routes that are switched together do not keep each other's groups back.
     fn unswitched_topics(&self, group: &GroupStatus) -> Vec<TopicName> {
         let mut topics = self.homes.unswitched_topics(group);
-        topics.retain(|(route, topic)| *route != self.route && !self.homes.is_switching(route, topic));
+        topics.retain(|(route, topic)| *route != self.route && !self.homes.state.routes()[*route].is_switching(topic));
         topics.into_iter().map(|(_, topic)| topic.clone()).collect()
     }
 
@@ -210,9 +211,14 @@ impl List<'_> {
         };
         GroupProgress {
             name: group.name.clone(),
-            state: state(group, failure),
-            trouble: failure.map_or_else(|| error_text(group), ToString::to_string),
+            state: state(group, None),
+            trouble: error_text(group),
+            sync_failure: failure.map(ToString::to_string),
             remedy,
+            remedy_if_abandoned: match group.missing() {
+                0 => String::new(),
+                _ => format!("if it is abandoned: {}", self.homes.exclude([&group.name])),
+            },
             is_unsupported: failure.is_none()
                 && matches!(&group.state, GroupState::Failing(error) if error.kind == ErrorKind::Unsupported),
             has_moved: group.home != self.source(),
@@ -220,6 +226,7 @@ impl List<'_> {
             has_members_at_source: group.has_members_at(self.source()),
             has_members_at_target: group.has_members_at(self.source().other()),
             has_own_offsets: group.is_left_alone && group.has_conflict,
+            is_translated: group.is_translated(),
             has_translations: self.source() == Side::Source
                 && self.homes.route.synced.translations.contains_key(&group.name),
             offsets,
@@ -246,7 +253,7 @@ impl List<'_> {
         let names = |topics: &[TopicName]| topics.iter().map(ToString::to_string).collect();
         v1::Group {
             route: self.route.to_string(),
-            state: progress.state.to_string(),
+            state: state(group, self.sync.failure.as_ref()).to_string(),
             partitions: self.positions(group).count() as u32,
             offsets: if without_offsets { Vec::new() } else { self.positions(group).map(offset).collect() },
             left_out: names(&progress.left_out),
@@ -255,7 +262,7 @@ impl List<'_> {
             age_seconds: age.map(|age| age.as_secs_f64()),
             home: self.homes.cluster(group.home).to_string(),
             name: progress.name,
-            trouble: progress.trouble,
+            trouble: progress.sync_failure.unwrap_or(progress.trouble),
             remedy: progress.remedy,
             is_unsupported: progress.is_unsupported,
             has_members_at_source: progress.has_members_at_source,

@@ -59,6 +59,8 @@ pub struct Sum {
     lag_time: Duration,
     /// The earliest `LeaderHandle::complete_at_ms`. `i64::MAX` if no partition gets records.
     pub complete_at_ms: Option<i64>,
+    /// Whether records are missing whose age nobody knows, as in a topic that waits for its first copy.
+    pub has_undated_lag: bool,
     /// Whether a worker has one of its partitions, and whether such a worker is responsive.
     is_owned: bool,
     is_responsive: bool,
@@ -72,6 +74,7 @@ impl Default for Sum {
             conditions: Default::default(),
             lag_time: Duration::ZERO,
             complete_at_ms: Some(i64::MAX),
+            has_undated_lag: false,
             is_owned: false,
             is_responsive: false,
         }
@@ -143,24 +146,29 @@ impl Observed {
             Some(records) => Lag::new(records, Basis::Current),
             None => unless_switched(state, route, self.handle.lag_beyond(route, name, topic)),
         };
-        let mut sum = Sum { lag: beyond, ..Sum::default() };
+        let lacks_first_copy = topic.is_active() && topic.facts.is_none() && !topic.is_source_missing();
+        let has_undated_lag = lacks_first_copy && (beyond.records() > 0 || beyond == Lag::UNKNOWN);
+        let mut sum = Sum { lag: beyond, has_undated_lag, ..Sum::default() };
         for (id, partition_row) in
             state.partitions_of(route, name).filter(|(id, partition_row)| state.is_listed(id, partition_row))
         {
             let row = self.row(state, topic, id, partition_row);
             let owner = partition_row.assignment.owner();
+            let lag_time = match &row.progress {
+                Some(progress) if row.lag != Lag::ZERO => progress.lag_time,
+                _ => Duration::ZERO,
+            };
+            let complete_at_ms = match !topic.is_active() || self.is_deleted(state, topic, id) {
+                true => Some(i64::MAX),
+                false => self.handle.complete_at_ms(state, topic, id, partition_row),
+            };
             sum.add(Sum {
                 partitions: 1,
                 lag: row.lag,
                 conditions: std::array::from_fn(|index| u32::from(PartitionState::ALL[index] == row.condition)),
-                lag_time: match &row.progress {
-                    Some(progress) if row.lag != Lag::ZERO => progress.lag_time,
-                    _ => Duration::ZERO,
-                },
-                complete_at_ms: match !topic.is_active() || self.is_deleted(state, topic, id) {
-                    true => Some(i64::MAX),
-                    false => self.handle.complete_at_ms(state, topic, id, partition_row),
-                },
+                lag_time,
+                complete_at_ms,
+                has_undated_lag: row.lag.records() > 0 && complete_at_ms.is_none() && lag_time.is_zero(),
                 is_owned: owner.is_some(),
                 is_responsive: owner.is_some_and(|(owner, _)| self.is_responsive(owner)),
             });
@@ -352,6 +360,7 @@ impl Sum {
         self.conditions.iter_mut().zip(other.conditions).for_each(|(count, more)| *count += more);
         self.lag_time = self.lag_time.max(other.lag_time);
         self.complete_at_ms = self.complete_at_ms.min(other.complete_at_ms);
+        self.has_undated_lag |= other.has_undated_lag;
         self.is_owned |= other.is_owned;
         self.is_responsive |= other.is_responsive;
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use common::clock::now_ms;
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
+use common::route_options::RouteOptions;
 use common::states::{PartitionState, RouteState, SwitchState};
 use kafka_core::error::Error;
 use leader::base::errors::RequestError;
@@ -93,7 +94,7 @@ pub fn all(
         let lag_time = observed.lag_time(name, sum);
         let now_ms = now_ms();
         let recovery_point_ms = failover_loss::recovery_point_ms(sum.lag, lag_time, sum.complete_at_ms, now_ms)
-            .filter(|_| sum.partitions > 0);
+            .filter(|_| sum.partitions > 0 && !sum.has_undated_lag);
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
         let switched = state.topics_of(name).filter(|(_, topic)| route.has_switched(topic));
         let switched = switched.filter_map(|(topic, _)| sums.get(&(name.clone(), topic.clone())));
@@ -101,6 +102,7 @@ pub fn all(
         let at_source = failover_loss::GroupsAtSource::of(state, &groups, name);
         v1::Route {
             left_out,
+            options: Some(RouteOptions { purpose: state.purpose(name), ..route.settings.options.clone() }.into()),
             rolling_with: state.rolling_partner(name).map(ToString::to_string).unwrap_or_default(),
             stalled_partitions: sum.count(PartitionState::Waiting) + sum.count(PartitionState::Failed),
             kept_records: filtered.map(|counts| counts.kept),
@@ -168,7 +170,6 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, error: Option<&Er
         rename: settings.rename.unwrap_or_default(),
         accept_foreign_offsets: settings.accept_foreign_offsets,
         removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
-        options: Some(settings.options.into()),
         chosen: settings.chosen.iter().map(ToString::to_string).collect(),
         declined: settings.declined.iter().map(ToString::to_string).collect(),
         had_record_filter: settings.had_record_filter,

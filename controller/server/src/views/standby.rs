@@ -1,13 +1,14 @@
 //! Completes the rows of routes with what a failover would meet, and with the verdict of `model::switch::standby`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use common::ids::RouteName;
 use leader::routes::checks;
 use leader::routes::groups::SyncResult;
-use model::condition::add_outlook;
-use model::switch::standby::{Finding, TargetUse, evaluate, why_no_standby};
-use model::table::{Route, State};
+use leader::routes::topics::notes::Notes;
+use model::condition::{Code, Condition, ConditionState, add_outlook};
+use model::switch::standby::{Finding, evaluate};
+use model::table::{State, Topic};
 use model::topology::Topology;
 use proto::v1;
 
@@ -26,50 +27,55 @@ pub fn add_to(
     add_outlook(routes, &current.of_targets);
     let of_audits = audits::add_to(routes, leading, state);
     add_outlook(routes, &of_audits);
-    let mut findings = BTreeMap::<&str, Vec<Finding>>::new();
+    let mut conditions = BTreeMap::<&str, Vec<&Condition>>::new();
     for condition in current.of_targets.iter().chain(&current.of_requests).chain(&of_audits) {
         if let Some(route) = &condition.scope.route {
-            findings.entry(route).or_default().push((condition.code, condition.state));
+            conditions.entry(route).or_default().push(condition);
         }
     }
     let syncs = leading.handle.groups();
-    let sharing = routes_with_shared_targets(state);
+    let notes = leading.handle.topic_notes();
     let topology = Topology::of(state);
-    for (name, route) in state.routes().iter().filter(|(_, route)| route.is_in_service()) {
+    for (name, _) in state.routes().iter().filter(|(_, route)| route.is_in_service()) {
         let Ok(index) = routes.binary_search_by(|row| row.name.as_str().cmp(name.as_str())) else { continue };
         let row = &mut routes[index];
-        let mut findings = findings.remove(name.as_str()).unwrap_or_default();
+        let mut conditions = conditions.remove(name.as_str()).unwrap_or_default();
+        conditions.retain(|condition| !syncs.get(name).is_some_and(|sync| is_mended_by_failover(condition, sync)));
+        let mut findings = Vec::from_iter(conditions.iter().map(|condition| (condition.code, condition.state)));
         findings.extend(checks::unlisted_findings(&leading.handle, name));
         findings.extend(failures);
-        row.consistent_point_ms = leading.handle.consistent_point_ms(state, name);
-        let target = TargetUse {
-            is_shared: sharing.contains(name),
-            has_own_readers: syncs.get(name).is_some_and(|sync| has_own_readers(route, sync)),
-        };
-        let no_standby = match topology.only_rolls_back(name) {
-            true => Some("it is the reverse route of a rolling switch"),
-            false => why_no_standby(row, target),
-        };
-        row.readiness =
-            Some(v1::Readiness { no_standby: no_standby.unwrap_or_default().to_owned(), ..evaluate(row, findings) });
-    }
-}
-
-/// The offsets that the route has committed at the target can outlast those at the source.
-fn has_own_readers(route: &Route, sync: &SyncResult) -> bool {
-    sync.unlisted.iter().any(|group| !group.follows_deletion && !route.synced.groups.contains(&group.name))
-}
-
-/// In one pass over the topics, because a fleet can have hundreds of routes into one cluster.
-fn routes_with_shared_targets(state: &State) -> BTreeSet<&RouteName> {
-    let mut writers = BTreeMap::new();
-    let mut sharing = BTreeSet::new();
-    for (name, route) in state.routes().iter().filter(|(_, route)| route.is_in_service()) {
-        for (_, topic) in state.active_topics(name) {
-            if let Some(other) = writers.insert((&route.settings.target, &topic.target), name) {
-                sharing.extend([name, other]);
-            }
+        if has_waiting_topic(state, name, notes.get(name)) {
+            findings.push((Code::CopyingWaits, ConditionState::Failed));
         }
+        row.consistent_point_ms = leading.handle.consistent_point_ms(state, name);
+        let no_standby = if row.drill().is_some() {
+            "it belongs to a drill"
+        } else if row.is_feed() {
+            "it is a feed"
+        } else if topology.only_rolls_back(name) {
+            "it is the reverse route of a rolling switch"
+        } else {
+            ""
+        };
+        row.readiness = Some(v1::Readiness { no_standby: no_standby.to_owned(), ..evaluate(row, findings) });
     }
-    sharing
+}
+
+/// Whether it is about commits of others at the target, which a failover replaces in all these groups.
+fn is_mended_by_failover(condition: &Condition, sync: &SyncResult) -> bool {
+    let is_mended =
+        |name: &String| sync.group(name).is_some_and(|group| !group.has_diverged() || group.is_replaced_at_switch());
+    matches!(condition.code, Code::GroupsDiverged | Code::GroupsInUse | Code::GroupsAhead)
+        && condition.scope.names.iter().all(is_mended)
+}
+
+/// Whether a topic waits for its first copy or for more partitions, which no row of a partition shows.
+fn has_waiting_topic(state: &State, route: &RouteName, notes: Option<&Notes>) -> bool {
+    let waits = |topic: &Topic| {
+        let awaits_first_copy = topic.facts.is_none() && topic.waiting.is_some() && !topic.is_source_missing();
+        awaits_first_copy || topic.extra_partitions.is_some()
+    };
+    state
+        .active_topics(route)
+        .any(|(name, topic)| waits(topic) && !notes.is_some_and(|notes| notes.starting.contains(name)))
 }

@@ -116,7 +116,7 @@ groups:
           summary: "Route {{ $labels.route }} is paused or behind during a rolling switch"
           runbook_url: docs/reference/alerts.md#replisomerollinglag
 
-      # Routes that are no standbys have no such series.
+      # Feeds have no such series.
       - alert: ReplisomeNotReadyForFailover
         expr: max without (instance, pod) (replisome_route_failover_ready) == 0
         for: 15m
@@ -131,7 +131,7 @@ groups:
           max without (instance, pod) (
             replisome_route_failover_loss_seconds > 120
             or (time() - replisome_route_source_seen_timestamp_seconds) > 120
-          )
+          ) unless on (route) replisome_route_info{purpose="feed"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -239,13 +239,14 @@ groups:
           summary: "A switch has left {{ $value }} records at the source of route {{ $labels.route }}"
           runbook_url: docs/reference/alerts.md#replisomerecordsstranded
 
+      # Workers also count the copies of other routes, so their counter must not stand in for a lost leader.
       - alert: ReplisomeForeignRecords
         expr: |
           max without (instance, pod) (replisome_topic_foreign_records) > 0
           or sum without (instance, pod, partition) (
             replisome_partition_foreign_records_total > 0
             unless replisome_partition_foreign_records_total == replisome_partition_foreign_records_total offset 1h
-          ) unless on (route) replisome_route_info{route!="mirror"}
+          ) unless on (route) max_over_time(replisome_route_info{route!="mirror"}[1d])
         labels: {severity: warning}
         annotations:
           summary: "Another producer writes to the target of topic {{ $labels.topic }} of route {{ $labels.route }}"

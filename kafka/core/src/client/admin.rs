@@ -561,3 +561,10 @@ pub struct GroupMember {
     /// The host from which the member connects.
     pub host: String,
 }
+
+impl GroupMember {
+    /// Whether it stays in its group after a clean stop: a static member, or a thread of Kafka Streams.
+    pub fn lingers(&self) -> bool {
+        self.instance_id.is_some() || self.client_id.contains("-StreamThread-")
+    }
+}

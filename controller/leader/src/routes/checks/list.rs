@@ -61,7 +61,7 @@ const CHECKS: &[Check] = &[
     at_switch!(filters::check, replaces: &[Code::FilterDropsAll]),
     // Other routes, and the groups
     at_switch!(switch_kind::check),
-    always!(groups::unselected::check),
+    always!(groups::check_unselected),
     at_switch!(reverse_access::check),
     at_switch!(groups::check, replaces: groups::CHECKED_CODES),
 ];

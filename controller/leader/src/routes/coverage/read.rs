@@ -6,13 +6,13 @@ use std::time::Duration;
 use common::by_side::BySide;
 use common::config::ClusterConfig;
 use common::ids::TopicName;
-use kafka_core::client::admin::{ClusterAdmin, GroupType, KEYS_MAX};
+use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::{Error, ErrorKind};
 use model::coverage::{Listing, Selection, SourceGroups, SourceTopics};
 use tokio::time::timeout;
 
 use crate::clusters::probes::Probes;
-use crate::routes::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
+use crate::routes::readers;
 use crate::routes::topics::selection::describe;
 
 /// How much is read of the groups.
@@ -97,34 +97,8 @@ pub fn denied_groups(admin: &dyn ClusterAdmin, groups: &[String]) -> Result<BTre
 }
 
 fn read_groups(admin: &dyn ClusterAdmin, import_prefix: &str, depth: Groups) -> Result<SourceGroups, Error> {
-    let mut listed = admin.list_groups()?;
-    listed.retain(|group| !group.name.starts_with(ROUTE_GROUP_PREFIX) && !group.name.starts_with(import_prefix));
-    listed.retain(|group| common::ids::drill_in(&group.name).is_none());
-    let mut groups = SourceGroups::from_iter(listed.iter().map(|group| (group.name.clone(), BTreeSet::new())));
-    if depth == Groups::Names {
-        return Ok(groups);
-    }
-    let names_of = |wanted: GroupType| {
-        let of_type = listed.iter().filter(|group| group.group_type == wanted);
-        Vec::from_iter(BTreeSet::from_iter(of_type.map(|group| group.name.clone())))
-    };
-    for names in names_of(GroupType::Consumer).chunks(KEYS_MAX) {
-        for (name, offsets) in names.iter().zip(admin.offsets_of_groups(names)?) {
-            let offsets = visible(offsets)?;
-            if !is_of_replisome(&offsets) {
-                groups.insert(name.clone(), offsets.into_iter().map(|(partition, _)| partition.topic).collect());
-            }
-        }
-    }
-    for names in names_of(GroupType::Share).chunks(KEYS_MAX) {
-        for (name, offsets) in names.iter().zip(admin.start_offsets(names)?) {
-            groups.insert(name.clone(), visible(offsets)?.into_iter().map(|(partition, _)| partition.topic).collect());
-        }
-    }
+    let is_of_application = |name: &str| !name.starts_with(import_prefix);
+    let mut groups = readers::read(admin, |name| depth == Groups::Offsets && is_of_application(name))?;
+    groups.retain(|name, _| is_of_application(name));
     Ok(groups)
-}
-
-/// With `Describe` on the cluster, a broker also lists the groups whose offsets it refuses.
-fn visible<T>(offsets: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
-    offsets.or_else(|error| if error.is_retryable() { Err(error) } else { Ok(Vec::new()) })
 }

@@ -16,7 +16,7 @@ use crate::clusters::Cluster;
 
 /// The offsets of a group in one cluster.
 #[derive(Default)]
-pub(super) struct CommittedOffsets {
+pub(crate) struct CommittedOffsets {
     pub offsets: Arc<GroupOffsets>,
     /// The partitions in which a share group may have processed records after its start offset.
     pub inexact: BTreeSet<TopicPartition>,
@@ -27,7 +27,7 @@ pub(super) struct CommittedOffsets {
 }
 
 /// Reads the offsets of groups with distinct names. Returns one result for each group, in the same order.
-pub(super) fn read(
+pub(crate) fn read(
     cluster: &Cluster,
     side: Side,
     groups: &[(&String, &GroupType)],
@@ -53,7 +53,7 @@ pub(super) fn read(
 }
 
 /// Commits the offsets of groups with distinct names. Returns one result for each group, in the same order.
-pub(super) fn commit(
+pub(crate) fn commit(
     cluster: &Cluster,
     commits: &[(&GroupStatus, &GroupOffsets)],
 ) -> Result<Vec<Result<(), Error>>, Error> {

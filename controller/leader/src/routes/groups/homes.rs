@@ -1,4 +1,4 @@
-//! Which groups of a route can change their home, and what to advise about them. Pure.
+//! Which groups of a route can change their home. Pure.
 //!
 //! `group move`, the findings and the switch all use this, so none advises what the command would refuse.
 
@@ -8,18 +8,17 @@ use std::sync::OnceLock;
 use common::command;
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::reason::Side;
-use common::shell::Command;
 use kafka_core::client::admin::GroupType;
-use model::name_matcher::{NameMatcher, pattern_of};
-use model::table::{self, Route, State};
+use model::name_matcher::NameMatcher;
+use model::table::{Route, State};
 
-use super::view::is_switching;
-use crate::routes::groups::{GroupState, GroupStatus, Part, SyncResult, WholeGroup, syncs_topic};
+use super::moves::{Part, WholeGroup};
+use super::status::{GroupStatus, SyncResult};
 
 pub type Syncs = BTreeMap<RouteName, SyncResult>;
 
 pub struct Homes<'a> {
-    state: &'a State,
+    pub state: &'a State,
     syncs: &'a Syncs,
     pub name: &'a RouteName,
     pub route: &'a Route,
@@ -59,7 +58,7 @@ impl<'a> Homes<'a> {
     }
 
     pub fn cluster(&self, side: Side) -> &'a ClusterName {
-        cluster_of(self.route, side)
+        self.route.settings.cluster(side)
     }
 
     pub fn other_cluster(&self, cluster: &ClusterName) -> &'a ClusterName {
@@ -79,11 +78,11 @@ impl<'a> Homes<'a> {
     pub fn whole(&self, name: &str) -> WholeGroup<'a> {
         let parts = self.routes().filter_map(|(route, row)| {
             let group = self.status(route, name)?;
-            let home = cluster_of(row, group.home);
+            let home = row.settings.cluster(group.home);
             Some(Part {
                 route,
                 home,
-                standby: cluster_of(row, group.home.other()),
+                standby: row.settings.cluster(group.home.other()),
                 rolling: row.rolling.as_ref(),
                 group,
             })
@@ -93,7 +92,7 @@ impl<'a> Homes<'a> {
 
     /// The routes between the two clusters whose `--groups` match.
     pub fn selecting(&self, group: &str) -> Vec<(&'a RouteName, &'a Route)> {
-        self.others().between.iter().copied().filter(|(_, route)| selects(route, group)).collect()
+        self.others().between.iter().copied().filter(|(_, route)| route.selects_group(group)).collect()
     }
 
     /// This route, or the one that has taken over from it.
@@ -113,7 +112,7 @@ impl<'a> Homes<'a> {
 
     /// Why one of the routes between the two clusters cannot move a group there.
     pub fn refusal_to(&self, group: &str, to: &ClusterName) -> Option<String> {
-        let mut leaving = self.others().between.iter().filter(|(_, route)| home_of(route, group) != to);
+        let mut leaving = self.others().between.iter().filter(|(_, route)| route.home_of(group) != to);
         leaving.find_map(|(name, route)| self.refusal_in(route, self.status(name, group)?))
     }
 
@@ -166,65 +165,15 @@ impl<'a> Homes<'a> {
         topics
     }
 
-    /// Whether a planned switch of this topic is in progress.
-    pub fn is_switching(&self, route: &RouteName, topic: &TopicName) -> bool {
-        is_switching(&self.state.routes()[route], topic)
-    }
-
     /// A route from a third cluster that may turn out to commit for the group.
     pub fn unread_neighbour(&self, group: &str) -> Option<&'a RouteName> {
         let is_unread = |name: &RouteName| self.syncs.get(name).is_none_or(|sync| sync.started_at.is_none());
         let mut inbound = self.others().neighbours.iter().filter(|(_, other)| self.route.uses(&other.settings.target));
-        inbound.find(|(name, other)| is_unread(name) && selects(other, group)).map(|(name, _)| *name)
+        inbound.find(|(name, other)| is_unread(name) && other.selects_group(group)).map(|(name, _)| *name)
     }
 
     pub fn status(&self, route: &RouteName, group: &str) -> Option<&'a GroupStatus> {
         self.syncs.get(route)?.group(group)
-    }
-
-    /// For a group whose standby has members, or offsets that do not follow its home.
-    pub fn remedy_if_diverged(&self, group: &GroupStatus) -> String {
-        let standby = self.cluster(group.home.other());
-        let mut repair = format!("to discard what it has at {standby}: {}", self.repair(group));
-        if group.is_left_alone {
-            let exclude = exclude_groups(self.name, self.route, [&group.name]);
-            repair += &format!("; if that is another application: {exclude}");
-        }
-        if self.refusal(group).is_some() {
-            return format!("if it belongs at {standby} now, leave its offsets there; {repair}");
-        }
-        let has_own_offsets = group.has_conflict || group.has_other_commits;
-        let command = self.move_away(group).with("--offsets-from", has_own_offsets.then_some(standby));
-        let choices = format!("if it belongs at {standby} now: {command}; {repair}");
-        let has_members = group.has_members_at(group.home) || group.has_members_at(group.home.other());
-        if group.state != GroupState::Ahead || group.has_conflict || has_members {
-            return choices;
-        }
-        let home = self.cluster(group.home);
-        let take_along = command!("replisome group move {} --route {} --to {}", group.name, self.name, home);
-        format!("{choices}; to continue at {home} with that progress: {take_along}")
-    }
-
-    pub fn remedy_if_held(&self, group: &GroupStatus) -> String {
-        let standby = self.cluster(group.home.other());
-        if group.is_shared() {
-            return format!("to skip those records, set its offsets at {standby} past them with Kafka's tools");
-        }
-        let skip = format!("to skip those records: {}", self.repair(group).and("--accept unread-records"));
-        if self.refusal(group).is_some() {
-            return skip;
-        }
-        format!("to read them, stop its consumers and move it: {}; {skip}", self.move_away(group))
-    }
-
-    pub fn move_away(&self, group: &GroupStatus) -> Command {
-        command!("replisome group move {} --route {} --to {}", group.name, self.name, self.cluster(group.home.other()))
-    }
-
-    /// It changes no home, so it works for each group.
-    fn repair(&self, group: &GroupStatus) -> Command {
-        let home = self.cluster(group.home);
-        command!("replisome group move {} --route {} --to {} --offsets-from {}", group.name, self.name, home, home)
     }
 
     fn refusal_in(&self, route: &Route, group: &GroupStatus) -> Option<String> {
@@ -235,23 +184,23 @@ impl<'a> Homes<'a> {
                 group.group_type.name()
             ));
         }
-        if group.is_shared() {
+        if group.is_shared() || !group.unkept_topics.is_empty() {
             return Some(
                 "several routes write one of its topics, so its offsets cannot go back; stop its consumers, and start \
-                 them at the target once it is synced"
+                 them at the target once it is named and synced"
                     .to_owned(),
             );
         }
         if let Some((other, route)) =
             self.others().neighbours.iter().find(|(other, route)| self.commits_here(other, route, name))
         {
-            let home = home_of(route, name);
+            let home = route.home_of(name);
             return Some(format!(
                 "route {other} syncs it from cluster {home}, and a group has one home; end that first, by moving the \
                  group away from {home} or by switching that route"
             ));
         }
-        self.unselected_topic(home_of(route, name), group).map(|(other, topic)| {
+        self.unselected_topic(route.home_of(name), group).map(|(other, topic)| {
             let update = command!("replisome route update {} --groups REGEX", other);
             format!("it also reads topic {topic}, whose route {other} does not select it; change that: {update}")
         })
@@ -259,7 +208,7 @@ impl<'a> Homes<'a> {
 
     /// Whether a neighbour commits offsets of the group at one of the two clusters.
     fn commits_here(&self, name: &RouteName, other: &Route, group: &str) -> bool {
-        !self.route.uses(home_of(other, group))
+        !self.route.uses(other.home_of(group))
             && (other.groups_at_target.contains_key(group)
                 || self.status(name, group).is_some_and(|status| !status.positions.is_empty()))
     }
@@ -288,7 +237,7 @@ impl<'a> Homes<'a> {
 
     /// The result of a sync spares the compilation of the patterns.
     fn has_group(&self, route: &RouteName, group: &str) -> bool {
-        self.status(route, group).is_some() || selects(&self.state.routes()[route], group)
+        self.status(route, group).is_some() || self.state.routes()[route].selects_group(group)
     }
 
     /// The routes that would sync the offsets in a topic of one of the two clusters.
@@ -296,57 +245,17 @@ impl<'a> Homes<'a> {
         let syncing = self.routes().filter_map(|(name, route)| {
             let source = if route.settings.source == *cluster { topic } else { route.sources.get(topic)? };
             let row = self.state.topics().get(&(name.clone(), source.clone()))?;
-            syncs_topic(self.state, name, source, row).then_some(name)
+            self.state.syncs_groups_in(name, source, row).then_some(name)
         });
         syncing.collect()
     }
-}
-
-/// Changes the home of each group in its routes, with one log entry for the groups that have the same routes.
-pub fn move_commands<'g>(
-    moves: impl IntoIterator<Item = (&'g String, BTreeSet<RouteName>)>,
-    to: &ClusterName,
-) -> Vec<table::Command> {
-    let mut by_routes = BTreeMap::<BTreeSet<RouteName>, BTreeSet<String>>::new();
-    for (group, routes) in moves.into_iter().filter(|(_, routes)| !routes.is_empty()) {
-        by_routes.entry(routes).or_default().insert(group.clone());
-    }
-    by_routes
-        .into_iter()
-        .map(|(routes, groups)| table::Command::MoveGroups { routes, groups, to: to.clone() })
-        .collect()
-}
-
-/// The command that adds these groups to the exclusions of a route.
-pub(super) fn exclude_groups<'g>(
-    name: &RouteName,
-    route: &Route,
-    groups: impl IntoIterator<Item = &'g String>,
-) -> Command {
-    let present = route.settings.groups.iter().flat_map(|filter| filter.exclude.clone());
-    command!("replisome route update {}", name).with("--exclude-groups", present.chain([pattern_of(groups)]))
-}
-
-fn cluster_of(route: &Route, side: Side) -> &ClusterName {
-    match side {
-        Side::Source => &route.settings.source,
-        Side::Target => &route.settings.target,
-    }
-}
-
-pub fn home_of<'a>(route: &'a Route, group: &str) -> &'a ClusterName {
-    if route.groups_at_target.contains_key(group) { &route.settings.target } else { &route.settings.source }
-}
-
-pub fn selects(route: &Route, group: &str) -> bool {
-    let matcher = route.settings.groups.as_ref().and_then(|filter| NameMatcher::new(filter).ok());
-    matcher.is_some_and(|matcher| matcher.selects(group) != Ok(false))
 }
 
 #[cfg(test)]
 mod tests {
     use common::config::RouteSettings;
     use common::ids::{Partition, TopicPartition};
+    use model::table;
     use model::table::fixtures::{cluster, done, fleet, ready, route, topic};
 
     use super::*;

@@ -1,374 +1,102 @@
 //! Translates the committed offsets of consumer groups and commits them at the other cluster, so that their applications
 //! can continue there. One such pass over a route's groups is a *sync*. `docs/design/groups.md` has a worked example.
 //!
-//! A *route* copies topics from a source cluster to a target cluster. It is *switched* once its reverse route has taken
-//! over. A route commits its own progress in a consumer group at the source, the *route group*. The metadata of those
-//! commits contains *offset syncs*: pairs of a source offset and its target offset. Where these do not determine a
-//! translation, a *scan* fetches batches to count source records and to find their copies.
-//!
 //! ```text
-//!  home: offsets of the groups ──> read ─────────┐
-//!  both: offsets of the routes ──> offset syncs ─┼─> pair ──> commits ──> write ──> standby: offsets of the groups
-//!  both: records ────────────────> scan ─────────┘
+//!   the table ──> view ──┬──────────────┐
+//!   both clusters ────> read ──> group ──> decide ──> commit ──> the standby; status, advice
+//!                        memory ──┘           └──> the table: homes, translations
 //! ```
 //!
-//! - At the other cluster, a group continues with the first record that it has not read: see `logs::translation`.
-//! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
-//!   read, and the group gets the lowest of these offsets: see `offset_limits` and `shared`.
-//! - The group's status counts the unread records that the target lacks and will never get.
-//! - Offsets go from a group's *home* to the other cluster, its *standby*. The home is the source unless the group has
-//!   moved: see `move_requests` and `moves`. Commits of others at the standby are never set back unasked: see `commits`.
-//! - The table has the homes, the `unnamed` groups that a route follows, and recent `translations` for a failover. A new
-//!   leader reads everything else from Kafka again.
+//! - Offsets go from a group's *home*, where its consumers run, to the other cluster, its *standby*. The home is the
+//!   source unless the table says otherwise. `moves` decides about a change.
+//! - A route commits its own progress in the *route group*, with *offset syncs*: pairs of a source offset and its target
+//!   offset. `logs::translation` finds by them the first record that a group has not read.
+//! - If several routes write a target partition, it is *shared*, and a group gets the lowest of their *limits*.
+//! - `read` and `commit` block, and send the requests for all groups together. `decide`, `group` and `memory` are pure.
 
-mod activity;
-mod age;
-mod at_switch;
-mod commits;
-mod conditions;
-mod deletions;
+mod advice;
+mod commit;
+mod decide;
+mod group;
 mod group_types;
 pub mod homes;
 mod memory;
-mod move_requests;
 mod moves;
-mod offset_limits;
-mod positions;
-mod queries;
-mod quiet;
 mod read;
-mod recreated;
-mod route_offset_limits;
 mod shared;
-mod source_offsets;
 mod status;
-mod stop;
 mod sync;
-mod take_back;
-mod translations;
-mod unnamed;
-pub(crate) mod unselected;
+mod task;
 mod view;
-mod write;
 
 use std::collections::BTreeMap;
+use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::by_side::BySide;
-use common::config::ClusterConfig;
-use common::ids::{Revision, RouteName};
-use common::reason::Side;
-use kafka_core::client::reader::Cancellation;
-use kafka_core::error::{Error, ErrorKind};
-use model::condition::Condition;
-use model::table::{Command, State};
-use parking_lot::Mutex;
-use tokio::time::Instant;
+use common::ids::RouteName;
+use futures_util::future::join_all;
+use kafka_core::error::Error;
+use tokio::time::sleep;
 
 use crate::LeaderHandle;
-use crate::base::context::Context;
-use crate::base::entries::entries;
-use crate::clusters::{Pools, REUSE_MAX};
-use crate::driver::latest::{Latest, Round};
-use crate::driver::route_errors::RouteErrors;
-use crate::driver::{self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route};
-use crate::observed::Observations;
-use age::Ages;
-use homes::Homes;
-use memory::Memory;
-use move_requests::MoveRequests;
-use shared::SharedTopics;
-use sync::{SyncInput, Synced, Syncer};
-use translations::Pace;
-use view::GroupsView;
+use task::{GroupsTask, Shared, syncs};
 
-pub use at_switch::{CHECKED_CODES, EarlierWaves, check};
+pub use advice::at_switch::{CHECKED_CODES, EarlierWaves, check};
+pub(crate) use advice::unselected::check as check_unselected;
+pub use commit::hand_over::hand_over;
 pub use memory::OffsetsByGroup;
-pub use move_requests::{MoveRequest, MoveSyncs, PendingMove};
+pub use moves::requests::{MoveRequest, MoveSyncs, PendingMove};
 pub use moves::{Arrival, Decision, MoveOptions, Part, WholeGroup};
-pub use read::ROUTE_GROUP_PREFIX;
-pub use read::is_of_replisome;
-pub use status::{GroupState, GroupStatus, Position, RereadReason, Running, Standing, SyncResult, lingers};
-pub use take_back::take_back;
-pub use view::other_copies;
-pub(crate) use view::{current_route, syncs_topic};
+pub use status::{GroupState, GroupStatus, Position, RereadReason, Running, Standing, SyncResult};
+pub(crate) use task::start;
 
-/// The interval of syncs.
-const INTERVAL: Duration = Duration::from_secs(2);
-/// After a sync, a route pauses for `min(2 * duration of the sync, PAUSE_MAX)`, and then until the next multiple of
-/// `INTERVAL`.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The pause after a sync that has changed which groups the route follows.
-const AFTER_RECORD: Duration = Duration::from_millis(100);
-
-/// What the syncs of all routes share.
-#[derive(Debug, Default)]
-struct Shared {
-    errors: RouteErrors,
-    topics: Arc<SharedTopics>,
-    moves: MoveRequests,
-    /// By the name of the route and the revision that added it.
-    memories: Mutex<BTreeMap<(RouteName, Revision), SharedMemory>>,
-    /// `Memory::at_switch` for the next sync of a reverse route.
-    switched: Mutex<BTreeMap<RouteName, OffsetsByGroup>>,
-    /// See `Pace::changes`.
-    budget_until: Mutex<Option<Instant>>,
-}
-
-type SharedMemory = Arc<Mutex<Memory>>;
-
-impl Shared {
-    fn memory(&self, state: &State, name: &RouteName) -> SharedMemory {
-        let Some(route) = state.routes().get(name) else { return SharedMemory::default() };
-        self.memories.lock().entry((name.clone(), route.offsets_since)).or_default().clone()
+impl LeaderHandle {
+    /// The consumer groups whose offsets are kept at the target, by route.
+    pub fn groups(&self) -> BTreeMap<RouteName, SyncResult> {
+        syncs(&self.results::<GroupsTask>())
     }
 
-    fn forget_if_ended(&self, state: &State, name: &RouteName) {
-        let route = state.routes().get(name);
-        if route.is_none() {
-            self.switched.lock().remove(name);
-        }
-        self.memories.lock().retain(|(other, added), _| {
-            other != name
-                || route.is_some_and(|route| {
-                    route.offsets_since == *added && route.settings.groups.is_some() && route.is_active()
-                })
-        });
+    /// The same for one route.
+    pub(crate) fn groups_of(&self, route: &RouteName) -> Option<SyncResult> {
+        self.results::<GroupsTask>().of(route)
     }
 
-    fn record_sync(&self, route: &RouteName, result: &Result<SyncResult, Error>) {
-        let failure = match result {
-            Ok(result) => result.list_error.as_ref().or_else(|| result.groups.iter().find_map(GroupStatus::failure)),
-            Err(error) => Some(error),
+    /// The current error of each route in keeping consumer groups at the target.
+    pub fn group_errors(&self) -> BTreeMap<RouteName, Error> {
+        self.shared::<Shared>().errors.all()
+    }
+
+    /// Starts a sync of a route's groups now, and waits for one that succeeds. `None` if the route syncs no groups, or
+    /// its task has failed. The caller must limit the wait.
+    pub async fn sync_groups(&self, route: &RouteName) -> Option<SyncResult> {
+        let results = self.results::<GroupsTask>();
+        // In a rolling switch, the other route can be the one that syncs the groups.
+        let partner = self.state().rolling_partner(route).cloned();
+        let of_partner = async { results.refresh(partner.as_ref()?).await };
+        tokio::join!(results.refresh(route), of_partner).0?
+    }
+
+    /// Tells a reverse route which offsets the groups had at its source when a planned switch ended.
+    pub fn record_switched_groups(&self, reverse: RouteName, offsets: OffsetsByGroup) {
+        self.shared::<Shared>().switched.lock().insert(reverse, offsets);
+    }
+
+    /// Starts a sync of each route that prepares a move of these groups, and waits for their results. Keep the result
+    /// until the table has the new homes. `None` while one of the groups is in another request.
+    pub async fn sync_for_move(&self, request: &MoveRequest, timeout: Duration) -> Option<Arc<PendingMove>> {
+        let pending = self.shared::<Shared>().moves.add(request)?;
+        let results = self.results::<GroupsTask>();
+        let start_syncs = async {
+            join_all(request.routes.iter().map(|route| results.refresh(route))).await;
+            future::pending::<()>().await;
         };
-        match failure {
-            Some(error) => self.errors.note(route, "keeping consumer groups at the target", error.clone()),
-            None => self.errors.clear(route),
+        tokio::select! {
+            biased;
+            () = pending.all_synced() => {}
+            () = start_syncs => {}
+            () = sleep(timeout) => {}
         }
-    }
-}
-
-/// Syncs each route that commits group offsets, or shares a target topic with one that does.
-///
-/// `pools` runs blocking Kafka calls, with one pool for each pair of source and target cluster.
-pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
-    let context = handle.context.clone();
-    let observations = handle.observations.clone();
-    let shared = handle.shared::<Shared>();
-    let results = handle.results::<GroupsTask>();
-    each_route(handle, driver::all, move |incarnation| {
-        // A task that restarts after the end of its route must still clear its error.
-        let commits_groups =
-            view::current_route(&context.log.read(), &incarnation).is_none_or(|route| route.settings.groups.is_some());
-        GroupsTask {
-            context: context.clone(),
-            observations: observations.clone(),
-            pools: pools.clone(),
-            shared: shared.clone(),
-            results: results.clone(),
-            incarnation,
-            commits_groups,
-            cached_syncer: None,
-            cached_view: None,
-            ages: Ages::default(),
-            pace: Pace::default(),
-        }
-    })
-}
-
-type SharedSyncer = Arc<Mutex<Syncer>>;
-
-/// Syncs a route until it is removed or switched. A route that is added again is a new incarnation, with a new task.
-struct GroupsTask {
-    context: Context,
-    observations: Arc<Observations>,
-    pools: Pools<2>,
-    shared: Arc<Shared>,
-    results: Latest<Option<SyncResult>>,
-    incarnation: Incarnation,
-    commits_groups: bool,
-    cached_syncer: Option<(BySide<ClusterConfig>, SharedSyncer)>,
-    cached_view: Option<Arc<GroupsView>>,
-    ages: Ages,
-    pace: Pace,
-}
-
-impl GroupsTask {
-    /// Whether a switch has left the group at its home because it also reads topics that are not switched.
-    fn stays_with_topics(&self, group: &str) -> bool {
-        let syncs = queries::syncs(&self.results);
-        let state = self.context.log.read();
-        let Some(homes) = Homes::of(&state, &syncs, &self.incarnation.0) else { return false };
-        homes.status(homes.name, group).is_some_and(|status| !homes.unswitched_topics(status).is_empty())
-    }
-
-    /// Adds the translations to the result of a sync. Returns the commands that are due for them.
-    fn record_translations(&mut self, sync: &mut SyncResult, before: &SyncResult) -> Vec<Command> {
-        let state = self.context.log.read();
-        let Some(route) = view::current_route(&state, &self.incarnation) else { return Vec::new() };
-        if sync.failure.is_none() {
-            sync.translations = Arc::new(translations::after_sync(route, &before.translations, sync));
-        }
-        let budget_until = &mut self.shared.budget_until.lock();
-        let changes = self.pace.changes(&route.synced.translations, sync, budget_until, Instant::now());
-        let (route, incarnation) = &self.incarnation;
-        let command = |changes| Command::UpdateSynced { route: route.clone(), incarnation: *incarnation, changes };
-        entries(changes, |_| 1).into_iter().map(command).collect()
-    }
-}
-
-impl RouteTask for GroupsTask {
-    const NAME: &'static str = "groups";
-    /// `None` if the route commits no offsets.
-    type Output = Option<SyncResult>;
-
-    async fn round(&mut self, round: &Round<Self::Output>) -> RoundResult<Self::Output> {
-        let route = &self.incarnation.0.clone();
-        // `access` creates Kafka clients.
-        let access = self.pools.access();
-        if view::current_route(&self.context.log.read(), &self.incarnation).is_none() {
-            if self.commits_groups {
-                self.shared.errors.forget(route);
-            }
-            self.shared.forget_if_ended(&self.context.log.read(), route);
-            return Err(Stop::Done);
-        }
-        let requested = Arc::new(self.shared.moves.of(route));
-        let may_have_work = self.commits_groups || !self.shared.topics.is_empty();
-        // The view is a snapshot of the route's settings and topics.
-        if !may_have_work {
-            self.cached_view = None;
-        } else if self.cached_view.as_ref().is_none_or(|view| view.revision != self.context.log.read().revision()) {
-            self.cached_view = GroupsView::of(&self.context.log.read(), &self.incarnation).map(Arc::new);
-        }
-        let Some(view) = self.cached_view.clone() else {
-            self.cached_syncer = None;
-            self.pools.release();
-            return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(INTERVAL, Duration::ZERO))));
-        };
-        let clusters = BySide { source: view.source.clone(), target: view.target.clone() };
-        let started_at = Instant::now();
-        let syncer = match self.cached_syncer.take() {
-            Some((cached_clusters, syncer)) if cached_clusters == clusters => syncer,
-            _ => {
-                let memory = self.shared.memory(&self.context.log.read(), route);
-                let syncer = Syncer::new(access.clone(), self.shared.topics.clone(), memory);
-                Arc::new(Mutex::new(syncer))
-            }
-        };
-        let announcing_syncer = syncer.clone();
-        let running_syncer = syncer.clone();
-        let running_moves = requested.clone();
-        let homes = clusters.as_ref().map(|cluster| cluster.name.clone());
-        let announced_view = view.clone();
-        let is_awaited = round.is_awaited();
-        let context = self.context.clone();
-        let observations = self.observations.clone();
-        let log = self.context.log.clone();
-        let shared = self.shared.clone();
-        let synced_route = self.incarnation.clone();
-        let cancellation = Cancellation::default();
-        let _cancel_on_drop = cancellation.on_drop();
-        // The first closure lists the groups and partitions that the sync expects to request, so that the routes of a
-        // pool can share requests. The second one runs the sync.
-        let result = self.pools.run(
-            [&clusters.source, &clusters.target],
-            move |expected| announcing_syncer.lock().announce_requests(&announced_view, expected),
-            move |[source, target]| {
-                // The route may have been paused or switched while it waited for a thread. The view is trusted for as
-                // long as the pool reuses responses (`REUSE_MAX`). After that, it must still be right about whether
-                // the route runs, and about the shared topics.
-                let is_current = started_at.elapsed() < REUSE_MAX
-                    || GroupsView::of(&log.read(), &synced_route)
-                        .is_some_and(|now| now.is_running == view.is_running && now.shared == view.shared);
-                if !is_current {
-                    return Ok(None);
-                }
-                let switched = shared.switched.lock().remove(&view.route);
-                if let Some(offsets) = switched {
-                    running_syncer.lock().on_switch(offsets);
-                }
-                running_syncer.lock().sync(SyncInput {
-                    view: &view,
-                    clusters: BySide { source, target },
-                    requested: &running_moves,
-                    cancellation: &cancellation,
-                    is_awaited,
-                    reports: &|| source_offsets::reports(&context, &observations, &view.route),
-                    is_current: &|| {
-                        log.has_lease() && !cancellation.is_cancelled() && view.is_current(&log.read(), &synced_route)
-                    },
-                })
-            },
-        );
-        let Some(result) = result.await.transpose() else {
-            self.cached_syncer = Some((clusters, syncer));
-            let next = if self.context.log.has_lease() { Next::now() } else { Next::At(Instant::now() + PAUSE_MAX) };
-            return Ok((RoundOutcome::Incomplete, next));
-        };
-        // After an authentication error, the syncer is dropped. The next one's clients read the secrets again.
-        if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
-            self.cached_syncer = Some((clusters, syncer));
-        }
-        let is_complete = result.is_ok();
-        let for_moves = match &result {
-            Ok(Synced { why_incomplete: Some(why), .. }) => Err(why.clone()),
-            Ok(synced) => Ok(synced.result.clone()),
-            Err(error) => Err(format!("the sync of route {route} fails: {error}")),
-        };
-        let mut new_homes = result.as_ref().map(|synced| synced.new_homes.clone()).unwrap_or_default();
-        let records = result.as_ref().map(|synced| synced.records.clone()).unwrap_or_default();
-        let mut has_recorded = false;
-        for command in records {
-            let before = self.context.log.read().revision();
-            self.context.propose_or_log(command).await?;
-            has_recorded |= self.context.log.read().revision() != before;
-        }
-        if self.commits_groups {
-            let result = result.map(|synced| SyncResult {
-                current_at: Arc::new(self.ages.update(&synced.result.groups, started_at)),
-                ..synced.result
-            });
-            self.shared.record_sync(route, &result);
-            let before = round.last().unwrap_or_default();
-            let mut sync = match result {
-                Ok(result) => SyncResult { started_at: Some(started_at), ..result },
-                Err(error) => SyncResult { failure: Some(error), ..before.clone() },
-            };
-            for command in self.record_translations(&mut sync, &before) {
-                self.context.propose_or_log(command).await?;
-            }
-            round.publish(Some(sync));
-        }
-        let outcome = if is_complete { RoundOutcome::Complete(round.last()) } else { RoundOutcome::Incomplete };
-        requested.respond(route, &for_moves);
-        new_homes.source.retain(|group| !self.stays_with_topics(group));
-        for home in Side::BOTH {
-            let groups = std::mem::take(&mut new_homes[home]);
-            let to = homes[home].clone();
-            if !groups.is_empty() {
-                self.context.propose_or_log(Command::MoveGroups { routes: [route.clone()].into(), groups, to }).await?;
-            }
-        }
-        if has_recorded {
-            // The first commits of those groups have waited for the table.
-            return Ok((outcome, Next::At(Instant::now() + AFTER_RECORD)));
-        }
-        Ok((outcome, Next::At(self.pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX)))))
-    }
-
-    fn conditions(_: &Latest<Self::Output>, handle: &LeaderHandle, state: &State) -> Vec<Condition> {
-        let mut conditions = conditions::sync_conditions(state, &handle.groups());
-        conditions.extend(handle.group_errors().iter().map(|(route, error)| conditions::error_condition(route, error)));
-        conditions
-    }
-
-    fn on_failure(&mut self, error: &Error) {
-        self.results.amend(&self.incarnation.0, |last| {
-            if let Some(result) = last {
-                result.failure = Some(error.clone());
-            }
-        });
+        Some(pending)
     }
 }

@@ -4,8 +4,7 @@
 //! Each route reads only its own source, so a source that does not respond delays no other route. A route holds the
 //! locks of its shared topics from reading the target's offsets until its commits have ended.
 //!
-//! A *route* replicates topics from a source cluster to a target cluster. It is *switched* after a failover to that
-//! target. `GroupsView` is a snapshot of its settings.
+//! Copies are only appended. So a limit stays safe while its source does not respond, and when another route joins.
 //!
 //! A new leader does not know the limit of a route whose source does not respond. The group's offset at the target then
 //! stays, and the group is `copying`. A route with the engine `records` lets a group advance only when the group is at
@@ -20,13 +19,12 @@ use model::topology::ClusterTopic;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::memory::Offsets;
-use super::offset_limits::{self, Limit};
 use super::status::{GroupStatus, Position, RereadReason};
 use super::view::{GroupsView, OtherWriter};
 
 /// The target topics that several routes write. The state of a topic is dropped when no route has it open.
 #[derive(Debug, Default)]
-pub(super) struct SharedTopics(Mutex<BTreeMap<TopicKey, Weak<Mutex<SharedTopic>>>>);
+pub(crate) struct SharedTopics(Mutex<BTreeMap<TopicKey, Weak<Mutex<SharedTopic>>>>);
 
 /// Identifies a target topic. Two cluster names can mean one cluster, so `cluster` is set only without a topic id.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -45,9 +43,21 @@ struct SharedPartition {
     committed: BTreeMap<String, GroupOffset>,
 }
 
+/// How far the copies of one route let a group advance. All offsets are those of the target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Limit {
+    /// No unread copy is before this offset.
+    pub offset: i64,
+    /// Whether an unread copy is at `offset`. If not, `offset` is only a lower bound, and a greater committed offset is
+    /// kept.
+    pub is_unread: bool,
+    /// The copies that the group has read are before this offset.
+    pub read_until: i64,
+}
+
 /// The limits of one route in one partition, by group. `None` means that the limit is unknown.
 #[derive(Debug, Default)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     pub groups: BTreeMap<String, Option<Limit>>,
     /// The limit for groups that have no committed offset at the route's source.
     pub other_groups: Option<Limit>,
@@ -55,10 +65,10 @@ pub(super) struct Limits {
 
 /// The shared topics of one route.
 #[derive(Clone, Default)]
-pub(super) struct OpenTopics(BTreeMap<TopicName, Arc<Mutex<SharedTopic>>>);
+pub(crate) struct OpenTopics(BTreeMap<TopicName, Arc<Mutex<SharedTopic>>>);
 
 /// The shared topics of one route, while it holds their locks.
-pub(super) struct LockedTopics<'a> {
+pub(crate) struct LockedTopics<'a> {
     view: &'a GroupsView,
     topics: BTreeMap<&'a TopicName, MutexGuard<'a, SharedTopic>>,
 }
@@ -183,7 +193,7 @@ impl SharedPartition {
 
 /// Replaces the translated offset of a position with the offset that the limits of all routes allow.
 fn apply_limits(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position: &mut Position) {
-    let combined = offset_limits::combine(limits, current.map(|current| current.next_offset.0));
+    let combined = combine(limits, current.map(|current| current.next_offset.0));
     if position.next_at_target.is_none() {
         return;
     }
@@ -196,6 +206,31 @@ fn apply_limits(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, p
     if let Some(route) = combined.limiting_route {
         position.reread_reason = Some(RereadReason::HeldBy(route.clone()));
     }
+}
+
+impl Limit {
+    /// Keeps the group before the record of an application at this offset, unless it has passed that record already.
+    pub fn before_foreign(self, offset: i64) -> Self {
+        if offset < self.offset { Self { offset, is_unread: false, ..self } } else { self }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct CombinedLimit<'a> {
+    offset: i64,
+    /// The route whose limit keeps the group before records that it may have read.
+    limiting_route: Option<&'a RouteName>,
+}
+
+/// Combines the limits of all routes into one offset. `current` is the group's committed offset at the target.
+fn combine<'a>(limits: &[(&'a RouteName, Limit)], current: Option<i64>) -> Option<CombinedLimit<'a>> {
+    let (route, lowest) = *limits.iter().min_by_key(|(_, limit)| limit.offset)?;
+    // The records after the last copy are from producers at the target, so the group must not skip them.
+    let read_until = limits.iter().map(|(_, limit)| limit.read_until).max()?;
+    let skips_unread = |current: &i64| limits.iter().any(|(_, limit)| limit.is_unread && limit.offset < *current);
+    let safe_current = current.filter(|current| !skips_unread(current)).unwrap_or(0);
+    let offset = lowest.offset.min(read_until).max(safe_current);
+    Some(CombinedLimit { offset, limiting_route: (offset < read_until).then_some(route) })
 }
 
 #[cfg(test)]
@@ -216,7 +251,7 @@ mod tests {
         let north = writer("north").route;
         partition.publish(&north, unread_at(Some(190)), std::slice::from_ref(west));
         let limits = partition.limits_of("bill", current, &north, std::slice::from_ref(west)).ok()?;
-        Some(offset_limits::combine(&limits, current)?.offset)
+        Some(combine(&limits, current)?.offset)
     }
 
     #[test]
@@ -235,5 +270,33 @@ mod tests {
         let west = OtherWriter { is_switched: true, copies_end: Some(100), ..writer("west") };
         let found = [None, Some(20), Some(100)].map(|current| offset(&mut SharedPartition::default(), &west, current));
         assert_eq!(found, [Some(0), Some(20), Some(190)]);
+    }
+
+    fn unread(offset: i64) -> Limit {
+        Limit { offset, is_unread: true, read_until: offset }
+    }
+
+    fn read(read_until: i64, offset: i64) -> Limit {
+        Limit { offset, is_unread: false, read_until }
+    }
+
+    #[test]
+    fn a_group_gets_the_first_unread_copy_of_any_route() {
+        let [west, north]: [RouteName; 2] = ["west", "north"].map(|name| name.parse().unwrap());
+        for (case, west_limit, north_limit, current, offset, limiting_route) in [
+            ("both have unread copies", unread(20), unread(190), None, 20, Some(&west)),
+            ("the current offset skips some", unread(20), unread(190), Some(190), 20, Some(&west)),
+            ("one source is read", read(100, 200), unread(190), Some(20), 190, None),
+            ("both are read", read(100, 200), read(200, 200), Some(190), 200, None),
+            ("a producer has written to the target", read(100, 230), read(200, 230), None, 200, None),
+            ("and between the copies", read(100, 230).before_foreign(150), read(230, 230), None, 150, Some(&west)),
+            ("a copy is in flight", read(100, 100), read(200, 200), Some(200), 200, None),
+            ("a source has stopped responding", read(100, 200), read(300, 300), Some(200), 200, Some(&west)),
+        ] {
+            let mut limits = [(&west, west_limit), (&north, north_limit)];
+            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, limiting_route }), "{case}");
+            limits.reverse();
+            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, limiting_route }), "{case}");
+        }
     }
 }

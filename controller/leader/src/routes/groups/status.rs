@@ -1,9 +1,5 @@
 //! The state of the consumer groups of a route.
 //!
-//! A *route* replicates topics from a source cluster to a target cluster. A *sync* translates the committed offsets of
-//! its groups. Those go from a group's *home*, where its consumers belong, to the other cluster: its *standby*. The home is
-//! the source unless the group has moved.
-//!
 //! - The unread records of an `incomplete` group are estimated if more than 64 MiB would have to be read.
 //! - While its share coordinator is unavailable, a share group that had an offset is `failing`, and `ahead` after an
 //!   election or ten minutes. Not even `--rewind-groups on` sets it back.
@@ -60,14 +56,18 @@ pub struct GroupStatus {
     pub has_members: BySide<bool>,
     pub state: GroupState,
     pub positions: Vec<Position>,
-    /// The partitions of the standby in which it has an offset, although it has none at home.
-    pub standby_only: BTreeSet<TopicPartition>,
+    /// Its offsets in those partitions of the standby in which it has none at home.
+    pub standby_only: BTreeMap<TopicPartition, i64>,
     /// Whether those were deleted at home on purpose, so that the standby is about to lose them too.
     pub follows_deletion: bool,
     /// Whether the standby has commits of someone else, which the route leaves alone.
     pub has_other_commits: bool,
-    /// Whether nobody has named it, and the route changes none of its offsets because of such commits.
+    /// Whether the route changes none of its offsets because of such commits.
     pub is_left_alone: bool,
+    /// If it has started at the standby at offsets that the route had committed: how many offsets are before these.
+    pub skipped_at_standby: u64,
+    /// The source topics in which its offsets are not kept, because several routes write them and nobody has named it.
+    pub unkept_topics: BTreeSet<TopicName>,
     /// For a move to the present home: how many records it repeats at most with the offsets of the standby, once those
     /// are translated.
     pub repeated_from_standby: Option<u64>,
@@ -245,29 +245,22 @@ impl SyncResult {
         let age = self.started_at.and_then(|started_at| self.age(group, started_at));
         match group.state {
             GroupState::Synced => !group.is_held(),
-            GroupState::Copying => {
-                group.missing() == 0 && !group.lacks_offsets && age.is_some_and(|age| age <= CURRENT_AGE_MAX)
-            }
-            _ => false,
+            GroupState::Incomplete | GroupState::Failing(_) => false,
+            _ => group.missing() == 0 && !group.lacks_offsets && age.is_some_and(|age| age <= CURRENT_AGE_MAX),
         }
     }
 }
 
 impl Running {
     /// Whether it only follows from earlier commits.
-    pub(super) fn is_presumed(&self) -> bool {
+    pub(crate) fn is_presumed(&self) -> bool {
         matches!(self, Self::RecentCommit | Self::RegularCommits { .. })
     }
 }
 
-/// Whether a member stays in its group after a clean stop: a static member, or a thread of Kafka Streams.
-pub fn lingers(member: &GroupMember) -> bool {
-    member.instance_id.is_some() || member.client_id.contains("-StreamThread-")
-}
-
 impl GroupState {
     /// Of several states that apply, a group shows the most severe one.
-    pub(super) fn escalate(&mut self, state: Self) {
+    pub(crate) fn escalate(&mut self, state: Self) {
         if state.severity() > self.severity() {
             *self = state;
         }
@@ -295,10 +288,12 @@ impl GroupStatus {
             has_members: BySide::default(),
             state: GroupState::Synced,
             positions: Vec::new(),
-            standby_only: BTreeSet::new(),
+            standby_only: BTreeMap::new(),
             follows_deletion: false,
             has_other_commits: false,
             is_left_alone: false,
+            skipped_at_standby: 0,
+            unkept_topics: BTreeSet::new(),
             repeated_from_standby: None,
             has_conflict: false,
             diverged_at: None,
@@ -320,13 +315,13 @@ impl GroupStatus {
     pub fn topics_at(&self, side: Side) -> BTreeSet<&TopicName> {
         let mut topics = BTreeSet::from_iter(self.positions.iter().map(|position| &position.at(self.home, side).topic));
         if side != self.home {
-            topics.extend(self.standby_only.iter().map(|partition| &partition.topic));
+            topics.extend(self.standby_only.keys().map(|partition| &partition.topic));
         }
         topics
     }
 
     /// Whether the standby has offsets that the home lacks, and that may still be needed.
-    pub(super) fn has_extra_offsets(&self) -> bool {
+    pub(crate) fn has_extra_offsets(&self) -> bool {
         !self.standby_only.is_empty() && !self.follows_deletion
     }
 
@@ -342,7 +337,7 @@ impl GroupStatus {
         if let Some(Running::Members(members)) = &self.running[side] { members } else { &[] }
     }
 
-    pub(super) fn record_rejection(&mut self, error: &Error) {
+    pub(crate) fn record_rejection(&mut self, error: &Error) {
         if !error.is_retryable() && error.kind != ErrorKind::GroupHasMembers {
             self.rejection = Some(error.clone());
         }
@@ -357,6 +352,22 @@ impl GroupStatus {
         matches!(self.state, GroupState::InUse | GroupState::Ahead)
     }
 
+    /// Whether the table keeps its translations. In a shared topic, another route can rightly advance the group.
+    pub(crate) fn has_translations(&self) -> bool {
+        self.home == Side::Source && self.group_type == GroupType::Consumer && !self.is_shared()
+    }
+
+    /// Whether it has diverged, and a switch would give it those translations.
+    pub fn is_replaced_at_switch(&self) -> bool {
+        self.has_diverged() && self.has_translations() && !self.has_members_at(Side::Target)
+    }
+
+    /// Whether all that it has committed at home is translated. A more severe state hides `Copying`.
+    pub fn is_translated(&self) -> bool {
+        self.positions.iter().all(|position| position.is_copied)
+            && self.running[self.home] != Some(Running::Transaction)
+    }
+
     pub fn is_held(&self) -> bool {
         self.positions.iter().any(|position| position.is_held)
     }
@@ -366,7 +377,7 @@ impl GroupStatus {
     }
 
     /// Whether it has offsets at home that concern the route, or may have some.
-    pub(super) fn is_listed(&self) -> bool {
+    pub(crate) fn is_listed(&self) -> bool {
         !self.positions.is_empty() || self.lacks_offsets || self.awaits_partitions || self.failure().is_some()
     }
 
@@ -376,21 +387,21 @@ impl GroupStatus {
     }
 
     /// False if the group is used at its standby, or has no offsets that the route can move.
-    pub(super) fn follows_home(&self) -> bool {
+    pub(crate) fn follows_home(&self) -> bool {
         match &self.state {
-            GroupState::InUse | GroupState::Ahead => false,
+            GroupState::InUse | GroupState::Ahead => self.is_replaced_at_switch(),
             GroupState::Failing(error) => error.kind != ErrorKind::Unsupported,
             GroupState::Synced | GroupState::Incomplete | GroupState::Copying => !self.positions.is_empty(),
         }
     }
 
-    pub(super) fn failure(&self) -> Option<&Error> {
+    pub(crate) fn failure(&self) -> Option<&Error> {
         if let GroupState::Failing(error) = &self.state { Some(error) } else { None }
     }
 }
 
 impl Position {
-    pub(super) fn new(source: TopicPartition, target: TopicPartition, next_at_source: i64) -> Self {
+    pub(crate) fn new(source: TopicPartition, target: TopicPartition, next_at_source: i64) -> Self {
         Self {
             source,
             target,

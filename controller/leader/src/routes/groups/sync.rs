@@ -1,11 +1,4 @@
-//! Runs one sync of a route's consumer groups: reads their committed offsets, translates those at each group's home, and
-//! commits them at its standby. The functions do blocking I/O, so they run outside of the async runtime.
-//!
-//! Each step sends the requests for all groups together, so more groups need no more round trips.
-//!
-//! A *route* replicates topics from a source cluster to a target cluster. `GroupsView` is a snapshot of its settings. A
-//! `Position` is a group's offset in one partition. A target topic is *shared* if several routes write it. Each of them
-//! then publishes a *limit*: the offset up to which a group skips none of its unread records.
+//! Runs one sync of a route's groups: `read`, `decide` and `commit`. Blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,27 +12,28 @@ use kafka_core::checkpoints::{Checkpoint, CheckpointWriter};
 use kafka_core::client::reader::Cancellation;
 use kafka_core::error::Error;
 use logs::translation::pair::Pair;
-use model::table::{Command, HomeCause};
+use model::table::Command;
 use parking_lot::Mutex;
 
+use super::commit::Writer;
+use super::commit::recreated::RecreatedTopics;
+use super::commit::stop::StopCheck;
+use super::decide::Context;
+use super::group::Group;
 use super::memory::{Memory, OffsetsByGroup};
-use super::move_requests::RouteMoves;
-use super::positions::Requests;
-use super::quiet::Reports;
-use super::read::{Group, GroupReader, Lists};
-use super::recreated::RecreatedTopics;
-use super::route_offset_limits::SharedLogs;
+use super::moves::requests::RouteMoves;
+use super::read::limits::SharedLogs;
+use super::read::positions::Requests;
+use super::read::quiet::Reports;
+use super::read::source_offsets::{SourceOffsets, is_large};
+use super::read::{GroupReader, Lists, is_refusal};
 use super::shared::{Limits, OpenTopics, SharedTopics};
-use super::source_offsets::{SourceOffsets, is_large};
 use super::status::{GroupStatus, Position, SyncResult};
-use super::stop::StopCheck;
-use super::unnamed::is_refusal;
 use super::view::GroupsView;
-use super::write::Writer;
 use crate::clusters::{Cluster, ClusterAccess, Expected};
 
 /// The state that one route keeps from one sync to the next.
-pub(super) struct Syncer {
+pub(crate) struct Syncer {
     access: Arc<dyn ClusterAccess>,
     all_shared_topics: Arc<SharedTopics>,
     shared: OpenTopics,
@@ -49,18 +43,11 @@ pub(super) struct Syncer {
     source_offsets: SourceOffsets,
     pair: Pair,
     recreated: RecreatedTopics,
-    checkpoints: Option<Mm2Checkpoints>,
-}
-
-/// The writer for the checkpoint topics of MirrorMaker 2.
-struct Mm2Checkpoints {
-    writer: CheckpointWriter,
-    /// The checkpoints of the previous sync, which need not be written again.
-    written: BTreeSet<Checkpoint>,
+    checkpoints: Option<CheckpointWriter>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct SyncInput<'a> {
+pub(crate) struct SyncInput<'a> {
     pub view: &'a GroupsView,
     pub clusters: BySide<&'a Cluster>,
     pub requested: &'a RouteMoves,
@@ -72,7 +59,7 @@ pub(super) struct SyncInput<'a> {
     pub is_current: &'a dyn Fn() -> bool,
 }
 
-pub(super) struct Synced {
+pub(crate) struct Synced {
     pub result: SyncResult,
     /// See `Lists::why_incomplete`.
     pub why_incomplete: Option<String>,
@@ -142,16 +129,20 @@ impl Syncer {
             self.reader.forget();
         }
         let lists = Lists::read(view, clusters, &memory)?;
-        let mut groups = self.reader.read(view, clusters, &lists, requested, &mut memory, now)?;
-        let has_committed = self.translate_and_commit(input, &lists, &mut groups, now);
-        let unrequested = || groups.iter().filter(|group| !requested.concern(&group.status.name));
-        let followed = unrequested().filter(|group| self.has_followed_switch(view, &lists, group));
-        let followed_switch = followed.map(|group| group.status.name.clone()).collect();
-        let begun = unrequested().filter(|group| has_begun_at_target(view, &lists, group));
-        let begun_at_target = BTreeSet::from_iter(begun.map(|group| group.status.name.clone()));
-        let records = view.unnamed.as_ref().map(|unnamed| unnamed.commands(&groups, &lists)).unwrap_or_default();
+        let mut groups = self.reader.read(view, clusters, &lists, &mut memory, now)?;
+        let context = Context { view, requested, has_list: BySide::from_fn(|side| lists.error(side).is_none()), now };
+        // The groups have taken their memory along, so it must be returned before an error is.
+        let has_committed = self.translate_and_commit(input, &context, &mut groups);
+        let mut new_homes = BySide::<BTreeSet<String>>::default();
+        let first_copy = |source: &TopicPartition| Some(self.pair.translator().first_sync(source)?.target.get());
+        for group in &groups {
+            if let Some(home) = context.new_home(group, first_copy) {
+                new_homes[home].insert(group.status.name.clone());
+            }
+        }
+        let records = context.records(&groups, |name| lists.get(Side::Target, name).is_some());
         let mut statuses = self.remember(groups, &mut memory);
-        statuses.retain(|status| !begun_at_target.contains(&status.name));
+        statuses.retain(|status| !new_homes.target.contains(&status.name));
         memory.has_synced |= !view.is_starting;
         if !has_committed? {
             return Ok(None);
@@ -171,7 +162,7 @@ impl Syncer {
             let is_selected = |name: &str| {
                 self.reader.selects(name)
                     && view.home(name) == Side::Source
-                    && view.unnamed.as_ref().is_none_or(|unnamed| unnamed.follows(name))
+                    && (view.unnamed.is_none() || view.synced.groups.contains(name))
             };
             let last_committed = |group: &str, partition: &TopicPartition| {
                 Some(memory.groups.get(group)?.synced.at_standby.get(partition)?.next_offset)
@@ -194,7 +185,6 @@ impl Syncer {
             refused,
             ..SyncResult::default()
         };
-        let new_homes = BySide { source: followed_switch, target: begun_at_target };
         Ok(Some(Synced { result, why_incomplete: lists.why_incomplete(view), new_homes, records }))
     }
 
@@ -202,16 +192,15 @@ impl Syncer {
     fn translate_and_commit(
         &mut self,
         input: SyncInput<'_>,
-        lists: &Lists<'_>,
+        context: &Context<'_>,
         groups: &mut [Group],
-        now: Instant,
     ) -> Result<bool, Error> {
         let SyncInput { view, clusters, requested, is_current, .. } = input;
-        let limits = self.translate(input, lists, groups)?;
+        let limits = self.translate(input, context.has_list.source, groups)?;
         let mut shared = self.shared.lock(view);
         shared.publish(limits);
         for home in Side::BOTH {
-            let writer = Writer { view, clusters, lists, requested, standby: home.other(), now };
+            let writer = Writer { context, clusters, standby: home.other() };
             let planned = writer.plan(groups, &mut shared)?;
             if !is_current() {
                 return Ok(false);
@@ -229,7 +218,7 @@ impl Syncer {
     fn translate(
         &mut self,
         input: SyncInput<'_>,
-        lists: &Lists<'_>,
+        has_all_groups: bool,
         groups: &mut [Group],
     ) -> Result<BTreeMap<TopicPartition, Limits>, Error> {
         let SyncInput { view, clusters, requested, cancellation, reports, .. } = input;
@@ -247,7 +236,7 @@ impl Syncer {
             return Ok(BTreeMap::new());
         }
         let at_source = groups.iter().map(|group| &group.status).filter(|status| status.home == Side::Source);
-        Ok(logs.limits(view, &self.pair, &Vec::from_iter(at_source.cloned()), lists.error(Side::Source).is_none()))
+        Ok(logs.limits(view, &self.pair, &Vec::from_iter(at_source.cloned()), has_all_groups))
     }
 
     /// Replaces the groups of the last sync. Returns those that the route commits for.
@@ -265,34 +254,13 @@ impl Syncer {
         statuses
     }
 
-    /// Whether the member that kept a group at the old source was only the session of a killed consumer: it has read none
-    /// of this route's copies there, and the group has started at the new source.
-    fn has_followed_switch(&self, view: &GroupsView, lists: &Lists<'_>, Group { status, memory, .. }: &Group) -> bool {
-        let is_before_copies = |position: &Position| {
-            let first = self.pair.translator().first_sync(&position.target);
-            first.is_some_and(|first| position.next_at_source <= first.target.get())
-        };
-        // A consumer can also come and go between two syncs.
-        let has_advanced = |position: &Position| {
-            let synced = memory.synced.at_standby.get(&position.target);
-            synced.is_some_and(|synced| position.committed_at_target > Some(synced.next_offset.0))
-        };
-        view.groups_at_target.get(&status.name) == Some(&HomeCause::Stayed)
-            && lists.why_incomplete(view).is_none()
-            && status.failure().is_none()
-            && !status.has_members_at(Side::Target)
-            && (memory.has_run_at_standby || !status.has_conflict && status.positions.iter().any(has_advanced))
-            && status.positions.iter().all(is_before_copies)
-    }
-
     /// Writes the positions that have changed to the topics of MirrorMaker 2.
     fn write_checkpoints(&mut self, view: &GroupsView, target: &Cluster, groups: &[GroupStatus]) -> Result<(), Error> {
-        let Mm2Checkpoints { mut writer, written } = match self.checkpoints.take() {
-            Some(checkpoints) => checkpoints,
+        let mut writer = match self.checkpoints.take() {
+            Some(writer) => writer,
             None => {
                 let client = self.access.batch_client(&view.source, &view.target)?;
-                let writer = CheckpointWriter::new(&view.source.name, target.admin(), client)?;
-                Mm2Checkpoints { writer, written: BTreeSet::new() }
+                CheckpointWriter::new(&view.source.name, target.admin(), client)?
             }
         };
         let mut current = BTreeSet::new();
@@ -303,8 +271,8 @@ impl Syncer {
                 current.insert(Checkpoint { source, source_offset, target, target_offset, group: group.name.clone() });
             }
         }
-        writer.write(&current.difference(&written).collect::<Vec<_>>(), now_ms())?;
-        self.checkpoints = Some(Mm2Checkpoints { writer, written: current });
+        writer.write(current, now_ms())?;
+        self.checkpoints = Some(writer);
         Ok(())
     }
 }
@@ -316,15 +284,4 @@ fn take_refused(groups: &mut Vec<GroupStatus>, requested: &RouteMoves) -> Option
     };
     let refused = Vec::from_iter(groups.extract_if(.., is_refused));
     Some((refused.first()?.failure()?.clone(), refused.into_iter().map(|group| group.name).collect()))
-}
-
-/// Whether only the target of a rolling switch has offsets of a group. A new application has then started there.
-/// To a new leader, a group looks the same if its deletion at the source has not reached the target.
-fn has_begun_at_target(view: &GroupsView, lists: &Lists<'_>, Group { status, memory, .. }: &Group) -> bool {
-    status.home == Side::Source
-        && view.is_rolling
-        && lists.why_incomplete(view).is_none()
-        && !status.is_listed()
-        && !status.has_members_at(Side::Source)
-        && memory.synced.at_standby.is_empty()
 }

@@ -7,10 +7,10 @@ use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use logs::translation::scan::Filters;
 use model::table::{Phase, State, Topic};
+use model::topology::Topology;
 
 use super::ownership::Originals;
-use crate::driver::Incarnation;
-use crate::routes::groups::{current_route, other_copies};
+use crate::driver::{Incarnation, current_route};
 
 pub(super) struct PurgesView {
     pub route: RouteName,
@@ -30,7 +30,8 @@ impl PurgesView {
         let name = &incarnation.0;
         let settings = current_route(state, incarnation)?.settings.clone();
         let mut topics = BTreeMap::new();
-        let mut shared = BTreeSet::from_iter(other_copies(state, name).into_iter().map(|link| link.own.source.topic));
+        let mut shared =
+            BTreeSet::from_iter(Topology::of(state).other_copies(name).into_iter().map(|link| link.own.source.topic));
         let mut originals = BTreeMap::new();
         for (source, topic) in running_topics(state, name) {
             topics.insert(source.clone(), topic.clone());

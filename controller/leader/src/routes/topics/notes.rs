@@ -56,7 +56,8 @@ pub fn error_condition(state: &State, route: &RouteName, error: &Error) -> Optio
         ErrorKind::Authentication | ErrorKind::Protocol | ErrorKind::Config => {
             format!("correct the client properties of clusters {source} and {target}, or the files that they name")
         }
-        ErrorKind::TopicDenied | ErrorKind::GroupDenied | ErrorKind::ClusterDenied => {
+        ErrorKind::GroupDenied => remedy_for_denied_group(&state.routes()[route].settings),
+        ErrorKind::TopicDenied | ErrorKind::ClusterDenied => {
             format!("grant the missing permission to the users of clusters {source} and {target}")
         }
         _ => format!("correct the cause on clusters {source} and {target}"),
@@ -64,6 +65,14 @@ pub fn error_condition(state: &State, route: &RouteName, error: &Error) -> Optio
     let detail = format!("its topics cannot be inspected: {error}");
     let remedy = format!("{remedy}; assigned partitions are copied meanwhile");
     Some(Condition::failed(Code::InspectionFailed, detail, remedy).on_route(route).with_request_error(error))
+}
+
+/// For a source that denies the group in which a route commits its own offsets.
+pub fn remedy_for_denied_group(RouteSettings { source, group, .. }: &RouteSettings) -> String {
+    format!(
+        "grant Read on group {group} at cluster {source}, where the route commits its offsets; or remove the route, and add \
+         it with an unused id that the user may read: --group-id ID"
+    )
 }
 
 #[cfg(test)]

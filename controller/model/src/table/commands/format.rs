@@ -11,10 +11,22 @@ impl State {
             return Effect::Exists;
         }
         self.enabled_format = format;
+        if self.supports(Feature::Purposes) {
+            self.store_purposes();
+        }
         if !self.is_new() {
             self.events.record(stamp, NewEvent::new(EventKind::Admin, format!("data format {format} enabled")));
         }
         Effect::Done
+    }
+
+    /// Each route keeps the purpose that it has now, and all its groups.
+    fn store_purposes(&mut self) {
+        for (name, purpose) in self.purposes() {
+            let mut settings = self.routes[&name].settings.clone();
+            settings.options.purpose = purpose;
+            self.routes.update(&name, settings, self.routes[&name].incarnation);
+        }
     }
 
     pub(super) fn check_supports(&self, feature: Feature) -> Result<(), Rejection> {

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::ids::{ClusterName, RouteName};
+use common::ids::{ClusterName, RouteName, TopicName};
 use common::plural::listed;
 
 use crate::table::queries::rolling::RollingRole;
-use crate::table::rows::{GROUPS_AT_TARGET_MAX, HomeCause, State};
+use crate::table::rows::{GROUPS_AT_TARGET_MAX, HomeCause, Route, State};
 use crate::table::types::command::SwitchCommand;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
 use crate::table::types::feature::Feature;
@@ -68,6 +68,19 @@ impl State {
         }
         homes.extend(command.staying_groups.iter().map(|group| (group.clone(), HomeCause::Stayed)));
         bounded(&command.reverse_route, homes)
+    }
+
+    /// The homes of the forward route once this topic of its reverse route has joined their rolling switch. The groups that
+    /// only the reverse route has synced are at home where the topic began.
+    pub(super) fn homes_after_join(&self, forward: &RouteName, copy: &TopicName) -> Result<Homes, Rejection> {
+        let Route { groups_at_target, synced, rolling, .. } = &self.routes[forward];
+        let mut homes = groups_at_target.clone();
+        for (group, translations) in rolling.iter().flat_map(|it| &self.routes[&it.reverse_route].synced.translations) {
+            if translations.offsets.contains_key(copy) && !translations.is_in_use && !synced.has_group(group) {
+                homes.entry(group.clone()).or_insert(HomeCause::Moved);
+            }
+        }
+        bounded(forward, homes)
     }
 
     /// Stores the result of `homes_after`.

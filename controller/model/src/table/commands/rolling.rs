@@ -93,6 +93,10 @@ impl State {
             return Err(Rejection::RouteChanged(route.clone()));
         }
         let partner = self.rolling_partner(route).expect("the topic can join").clone();
+        if self.supports(Feature::JoiningHomes) && self.routes[&partner].rolling.is_some() {
+            let homes = self.homes_after_join(&partner, &copy)?;
+            self.routes.set_groups_at_target(&partner, homes);
+        }
         self.routes.include(&partner, &copy);
         self.ensure_topic(&partner, &copy, name.clone());
         self.topics.add_by_name(&partner, &copy, Some(StartPosition::Earliest));

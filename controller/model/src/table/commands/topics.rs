@@ -320,6 +320,7 @@ impl State {
         let is_leaving = self.topics.get(&key).is_some_and(|topic| topic.leaving);
         if is_leaving && self.partitions_of(route, name).next().is_none() {
             self.record_former_writer(route, name);
+            self.record_former_copy(route, name);
             self.leave_import(route, name);
             self.leave_out_foreign_copy(route, name);
             self.routes.remove_writer(route, &self.topics[&key].target, name);
@@ -327,6 +328,21 @@ impl State {
             self.routes.synced_mut(route).forget_baseline(name);
             self.drop_if_empty(route);
         }
+    }
+
+    /// Once their originals have expired, only this tells a later route that the target's records are copies.
+    fn record_former_copy(&mut self, route: &RouteName, name: &TopicName) {
+        /// About 700 kB in each snapshot.
+        const FORMER_COPIES_MAX: usize = 20_000;
+        let Some(facts) = self.topics[&(route.clone(), name.clone())].facts else { return };
+        let has_ids = facts.source_topic_id != TopicId::NONE && facts.target_topic_id != TopicId::NONE;
+        if !self.supports(Feature::FormerCopies) || !has_ids {
+            return;
+        }
+        if self.former_copies.len() == FORMER_COPIES_MAX {
+            self.former_copies.pop_front();
+        }
+        self.former_copies.push_back(facts.ids());
     }
 
     /// The copies of a removed topic stay at the target, where other routes must neither delete nor report them.

@@ -5,6 +5,7 @@ mod batch_filters;
 pub mod desired_state;
 pub mod direction;
 mod group_ids;
+pub mod groups;
 mod handovers;
 pub mod invariants;
 mod known_clusters;
@@ -14,6 +15,7 @@ mod pools;
 #[cfg(test)]
 mod pools_test;
 pub mod provenance_paths;
+mod purposes;
 mod ranges;
 pub mod rolling;
 mod route_config;

@@ -49,14 +49,6 @@ impl State {
         self.topics.get(&(self.rolling_partner(route)?.clone(), topic.target.clone()))
     }
 
-    /// Whether a topic of the forward route was created at its target, and has joined from the reverse route.
-    pub fn has_joined_from_target(&self, route: &RouteName, name: &TopicName, topic: &Topic) -> bool {
-        let Some((first, facts)) = self.first_rolling(route, topic).zip(topic.facts) else { return false };
-        self.rolling_role(route, name) == Some(RollingRole::Forward)
-            && first.starts.is_empty()
-            && first.source_topic_id == facts.target_topic_id
-    }
-
     /// Whether the start of this route's rolling switch has left out a topic of the target.
     pub fn is_own_topic(&self, forward: &RouteName, target_topic: &TopicName) -> bool {
         let rolling = self.routes.get(forward).and_then(|route| route.rolling.as_ref());

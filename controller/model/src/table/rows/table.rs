@@ -6,7 +6,7 @@ use std::sync::Arc;
 use common::config::ClusterConfig;
 use common::ids::{
     ClusterName, ControllerEpoch, FleetId, FleetIncarnation, MemberName, PoolName, Revision, RouteName, RoutePartition,
-    SessionId, TopicName, WorkerId,
+    SessionId, TopicId, TopicName, WorkerId,
 };
 use common::known_clusters::ClusterIdentity;
 
@@ -42,6 +42,8 @@ pub struct State {
     pub(in crate::table) partitions: Rows<RoutePartition, PartitionRow>,
     pub(in crate::table) retired: BTreeMap<RouteName, Retired>,
     pub(in crate::table) left_imports: Vec<LeftImport>,
+    /// The ids of the source and target topics that routes have copied and then given up, oldest first, bounded.
+    pub(in crate::table) former_copies: VecDeque<(TopicId, TopicId)>,
     /// None is empty. They are shared with the tasks that read them.
     pub(in crate::table) fences: BTreeMap<ClusterName, Arc<Fence>>,
     pub(in crate::table) sessions: Rows<SessionId, Session>,
@@ -71,6 +73,7 @@ impl State {
             partitions: Rows::default(),
             retired: BTreeMap::new(),
             left_imports: Vec::new(),
+            former_copies: VecDeque::new(),
             fences: BTreeMap::new(),
             sessions: Rows::default(),
             ended_sessions: VecDeque::new(),
@@ -115,6 +118,16 @@ impl State {
     /// Grows each time the fleet is restored from a backup. Not a count: see `beyond`.
     pub fn incarnation(&self) -> FleetIncarnation {
         self.incarnation
+    }
+
+    /// Whether the fleet has ever been restored from a backup.
+    pub fn was_restored(&self) -> bool {
+        self.incarnation != FleetIncarnation::default()
+    }
+
+    /// Whether a route has copied between the topics with these ids, and no longer does.
+    pub fn has_copied(&self, ids: (TopicId, TopicId)) -> bool {
+        self.former_copies.contains(&ids)
     }
 
     /// The number of leaderships so far.

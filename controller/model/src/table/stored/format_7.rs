@@ -467,6 +467,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
         balance: table.balance.thaw(),
         enabled_format: 0,
         left_imports: Vec::new(),
+        former_copies: VecDeque::new(),
         fences: BTreeMap::new(),
         identities: BTreeMap::new(),
         tokens: BTreeMap::new(),

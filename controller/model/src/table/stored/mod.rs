@@ -1,6 +1,6 @@
 //! The stored form of the table and of commands. The log, snapshots, backups and requests between controllers use it.
 //!
-//! - `format_8`: protobuf messages, which only grow. Formats 8 to 17 differ in what they can contain. Everything is written
+//! - `format_8`: protobuf messages, which only grow. Formats 8 to 18 differ in what they can contain. Everything is written
 //!   as such messages.
 //! - `format_7`: what release 0.1.0 wrote, and later ones where it sufficed. Copies of its types, serialised with
 //!   postcard. It is only read.

@@ -57,6 +57,12 @@ pub enum Feature {
     LastSwitches,
     /// A switch removes those topics from the reverse route that the original route has lost.
     FollowedRemovals,
+    /// Each route has a purpose.
+    Purposes,
+    /// A topic that joins a rolling switch from its target brings the homes of its groups along.
+    JoiningHomes,
+    /// The table keeps which topics were copied by routes that no longer have them.
+    FormerCopies,
 }
 
 impl Feature {
@@ -82,6 +88,7 @@ impl Feature {
             | Self::CompactedAccounts
             | Self::LastSwitches
             | Self::FollowedRemovals => 17,
+            Self::Purposes | Self::JoiningHomes | Self::FormerCopies => 18,
         }
     }
 }

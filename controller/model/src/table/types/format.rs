@@ -8,7 +8,7 @@ pub const OLDEST: u8 = 7;
 pub const PREVIOUS: u8 = 17;
 /// The format that a new fleet has, and that `controller upgrade-format` enables. It equals `PREVIOUS` while this release
 /// adds nothing to the stored data.
-pub const NEWEST: u8 = 17;
+pub const NEWEST: u8 = 18;
 
 /// Why stored bytes cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -29,20 +29,39 @@ pub struct Translations {
     pub offsets: VecMap<TopicName, Vec<i64>>,
     /// Whether somebody else was using the group at the target.
     pub is_in_use: bool,
+    /// If so, the offsets that it had there, in the same form. Empty while it had members there, and before data format 18.
+    pub at_target: VecMap<TopicName, Vec<i64>>,
 }
 
 impl Translations {
     /// `None` if the group does not read the topic.
     pub fn offset(&self, partition: &TopicPartition) -> Option<i64> {
-        Some(self.offsets.get(&partition.topic)?.get(partition.partition.0 as usize).copied().unwrap_or(0))
+        offset_in(&self.offsets, partition)
+    }
+
+    /// The offset that the group had at the target at that sync. `None` if that is not known.
+    pub fn offset_at_target(&self, partition: &TopicPartition) -> Option<i64> {
+        offset_in(if self.is_in_use { &self.at_target } else { &self.offsets }, partition)
     }
 
     pub fn set(&mut self, partition: &TopicPartition, offset: i64) {
-        let offsets = self.offsets.get_or_insert(partition.topic.clone(), Vec::new());
-        let index = partition.partition.0 as usize;
-        offsets.resize(offsets.len().max(index + 1), 0);
-        offsets[index] = offset;
+        set_offset(&mut self.offsets, partition, offset);
     }
+
+    pub fn set_at_target(&mut self, partition: &TopicPartition, offset: i64) {
+        set_offset(&mut self.at_target, partition, offset);
+    }
+}
+
+fn offset_in(all: &VecMap<TopicName, Vec<i64>>, partition: &TopicPartition) -> Option<i64> {
+    Some(all.get(&partition.topic)?.get(partition.partition.0 as usize).copied().unwrap_or(0))
+}
+
+fn set_offset(all: &mut VecMap<TopicName, Vec<i64>>, partition: &TopicPartition, offset: i64) {
+    let offsets = all.get_or_insert(partition.topic.clone(), Vec::new());
+    let index = partition.partition.0 as usize;
+    offsets.resize(offsets.len().max(index + 1), 0);
+    offsets[index] = offset;
 }
 
 /// What the settings of a topic are compared with. Contains only the settings that routes copy or that a switch names,
@@ -83,6 +102,11 @@ pub enum SyncChange {
 }
 
 impl Synced {
+    /// Whether a sync has found that this group reads the route's topics.
+    pub fn has_group(&self, name: &str) -> bool {
+        self.groups.contains(name) || self.translations.contains_key(name)
+    }
+
     pub fn baseline(&self, topic: &TopicName) -> Option<&ConfigBaseline> {
         self.configs.iter().find(|(_, topics)| topics.contains(topic)).map(|(baseline, _)| baseline)
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::{ClusterName, RouteName, drill_in};
 use common::plural::listed;
 use leader::base::errors::RequestError;
-use leader::routes::groups::homes::{Syncs, home_of, selects};
+use leader::routes::groups::homes::Syncs;
 use model::table::{Route, State};
 
 /// Returns a route between them.
@@ -18,12 +18,12 @@ pub(super) fn find_route(
     let active =
         state.routes().iter().filter(|(name, route)| route.is_in_service() && drill_in(name.as_str()).is_none());
     let mut routes = Vec::from_iter(active.filter(|(_, route)| route.uses(to)));
-    narrow(&mut routes, |_, route| groups.iter().any(|group| selects(route, group)));
+    narrow(&mut routes, |_, route| groups.iter().any(|group| route.selects_group(group)));
     narrow(&mut routes, |name, _| {
         let known = syncs.get(name).filter(|sync| sync.is_complete());
         known.is_none_or(|sync| groups.iter().any(|group| sync.group(group).is_some()))
     });
-    narrow(&mut routes, |_, route| groups.iter().any(|group| home_of(route, group) != to));
+    narrow(&mut routes, |_, route| groups.iter().any(|group| route.home_of(group) != to));
     let mut by_other_cluster = BTreeMap::new();
     for (name, Route { settings, .. }) in routes {
         by_other_cluster

@@ -8,7 +8,7 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::clusters::probes::TIMEOUT;
 use leader::routes::groups::MoveOptions;
-use leader::routes::groups::homes::{Homes, home_of};
+use leader::routes::groups::homes::Homes;
 
 use super::Mover;
 use super::outcome::GroupOutcome;
@@ -26,7 +26,7 @@ impl Mover<'_> {
                 && self
                     .groups
                     .iter()
-                    .all(|group| homes.selecting(group).iter().all(|(_, route)| home_of(route, group) == to))
+                    .all(|group| homes.selecting(group).iter().all(|(_, route)| route.home_of(group) == to))
         };
         if !has_failed || offsets_from.as_ref() != Some(to) && !self.with_homes(are_at_home)? {
             return Ok(false);

@@ -27,9 +27,9 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::clusters::probes::TIMEOUT;
 use leader::routes::coverage::denied_groups;
-use leader::routes::groups::homes::{Homes, move_commands};
+use leader::routes::groups::homes::Homes;
 use leader::routes::groups::{GroupStatus, MoveOptions, MoveRequest, PendingMove};
-use model::table::{Rejection, Risk};
+use model::table::{Command, Rejection, Risk};
 use proto::v1;
 
 use crate::base::{Leadership, Server, parse};
@@ -299,7 +299,7 @@ impl<'a> Mover<'a> {
         to: &ClusterName,
     ) -> Result<(), RequestError> {
         let moves = outcomes.iter().map(|one| (&one.row.group, routes_of(one)));
-        let commands = move_commands(moves, to);
+        let commands = Command::move_groups(moves, to);
         self.server.change_all(context, commands).await
     }
 

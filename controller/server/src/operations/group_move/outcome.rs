@@ -8,8 +8,8 @@ use common::ids::{ClusterName, RouteName, TopicName};
 use common::plural::{counted, grouped, listed};
 use common::states::MoveState;
 use common::streams::is_internal_topic;
-use leader::routes::groups::homes::{Homes, home_of};
-use leader::routes::groups::{Arrival, Decision, MoveOptions, MoveSyncs, Position, RereadReason, WholeGroup, lingers};
+use leader::routes::groups::homes::Homes;
+use leader::routes::groups::{Arrival, Decision, MoveOptions, MoveSyncs, Position, RereadReason, WholeGroup};
 use logs::translation::group_offset::SkipReason;
 use model::table::Risk;
 use model::table::{HomeCause, Route};
@@ -69,7 +69,7 @@ impl GroupOutcome {
             );
             return Self::new(group, MoveState::Unknown, detail);
         }
-        let is_leaving = routes.iter().any(|(_, route)| home_of(route, group) != to);
+        let is_leaving = routes.iter().any(|(_, route)| route.home_of(group) != to);
         let mut outcome = match decide(homes, options, group, &whole) {
             Decision::Refuse(why) => Self::new(group, MoveState::Refused, why),
             Decision::Wait(why) => Self::new(group, MoveState::Waiting, why),
@@ -84,7 +84,7 @@ impl GroupOutcome {
         outcome.row.routes = routes.iter().map(|(name, _)| name.to_string()).collect();
         if matches!(outcome.state, MoveState::Ready | MoveState::Unchanged) {
             // A group that a switch has left behind can also be moved to where it is.
-            let changed = routes.iter().filter(|(_, route)| home_of(route, group) != to || has_stayed(route, group));
+            let changed = routes.iter().filter(|(_, route)| route.home_of(group) != to || has_stayed(route, group));
             outcome.changed_routes = changed.map(|(name, _)| (*name).clone()).collect();
         }
         outcome.describe(&whole, homes.other_cluster(to), options);
@@ -94,7 +94,7 @@ impl GroupOutcome {
     /// For a group that has offsets at its new home.
     pub fn without_other_cluster(homes: &Homes<'_>, to: &ClusterName, group: &str) -> Self {
         let selecting = homes.selecting(group);
-        let leaving = selecting.iter().filter(|(_, route)| home_of(route, group) != to);
+        let leaving = selecting.iter().filter(|(_, route)| route.home_of(group) != to);
         let changed_routes = BTreeSet::from_iter(leaving.map(|(name, _)| (*name).clone()));
         let state = if changed_routes.is_empty() { MoveState::Unchanged } else { MoveState::Ready };
         let note = format!(
@@ -199,7 +199,7 @@ impl GroupOutcome {
         let members = whole.parts.iter().map(|part| part.group.members_at(part.side_of(from)));
         let members = members.max_by_key(|members| members.len()).unwrap_or_default();
         row.members = members.len() as u32;
-        row.lingering_members = members.iter().filter(|member| lingers(member)).count() as u32;
+        row.lingering_members = members.iter().filter(|member| member.lingers()).count() as u32;
         if !matches!(self.state, MoveState::Ready | MoveState::Unchanged) {
             return;
         }
@@ -319,8 +319,11 @@ fn missing_sync(name: &RouteName, route: &Route, to: &ClusterName, group: &str, 
         Some(result) => result.as_ref().err()?.clone(),
         None => format!("the sync of route {name} has not ended"),
     };
-    let home = home_of(route, group);
-    if home == to {
+    let home = route.home_of(group);
+    // A route that has never synced the group has no offsets at which it could continue.
+    let is_kept =
+        route.settings.names_groups() || route.synced.has_group(group) || route.groups_at_target.contains_key(group);
+    if home == to || !is_kept {
         return Some(why);
     }
     let alone = command!("replisome group move {} --route {} --to {} --offsets-from {}", group, name, to, to);

@@ -5,18 +5,21 @@ use std::collections::BTreeSet;
 use common::config::RouteSettings;
 use common::ids::{PoolName, RouteName};
 use common::protection::{Protection, Protections};
+use common::route_options::{Purpose, RouteOptions};
 use kafka_core::engines::Wanted;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::topics::markers;
 use leader::routes::topics::preview::first_copies;
+use model::condition::Note;
 use model::table::Command;
 use proto::v1;
 use tokio::time::Instant;
 
 use super::checks::{admit, compare, covered, unserved};
+use super::conflicts::Checked;
 use super::engines::{self, TargetTopics};
-use super::{conflicts, defaults, group, path_change, record_options, settings, start};
+use super::{conflicts, defaults, group, path_change, purpose, record_options, settings, start};
 use crate::base::{Server, parse};
 use crate::operations::fence;
 
@@ -47,13 +50,16 @@ pub async fn add(server: &Server, request: v1::AddRouteRequest) -> Result<v1::Ch
         .filter(|known| !known.is_leaving())
         .map(|known| known.settings.clone());
     if let Some(settings) = known {
-        settings::check_repeated(&route, &settings, request)?;
+        let purpose = server.leading().await?.handle.state().purpose(&route);
+        let options = RouteOptions { purpose, ..settings.options.clone() };
+        settings::check_repeated(&route, &RouteSettings { options, ..settings.clone() }, request)?;
         let note = format!("the route exists and keeps its own offsets, not those of group {group}");
         let notes = if group.is_empty() { Vec::new() } else { vec![note] };
         return server.change(context, Command::AddRoute { route, settings }, notes).await;
     }
     start::wait_for_removal(server, &route).await?;
-    let NewRoute { settings, mut notes, choices, has_responses } = check_new(server, &route, request).await?;
+    let NewRoute { settings, mut notes, choices, has_responses, shared_standbys } =
+        check_new(server, &route, request).await?;
     let command = Command::AddRoute { route: route.clone(), settings: settings.clone() };
     let checker = server.checker().await?;
     let (admitted, (coverage, findings)) = tokio::try_join!(
@@ -67,6 +73,9 @@ pub async fn add(server: &Server, request: v1::AddRouteRequest) -> Result<v1::Ch
         (lookup::cluster(&state, &settings.source)?, state.routes().contains_key(&route))
     };
     group::check_at_source(server, &settings, group.clone(), source.clone()).await?;
+    if has_responses {
+        found.extend(group::denial(server, &settings, source.clone()).await.as_ref().map(Note::from));
+    }
     if !exists && !group.is_empty() {
         start::wait_for_deletion(server, &route).await?;
         notes.push(start::take_over(server, group, settings.group.clone(), source).await?);
@@ -82,7 +91,7 @@ pub async fn add(server: &Server, request: v1::AddRouteRequest) -> Result<v1::Ch
         note.add_to(&mut reply);
     }
     fence::settle_route(&checker.handle, &route, &mut reply).await;
-    Ok(v1::ChangeReply { coverage, choices, ..reply })
+    Ok(v1::ChangeReply { coverage, choices, shared_standbys, ..reply })
 }
 
 pub struct NewRoute {
@@ -91,6 +100,8 @@ pub struct NewRoute {
     pub choices: Vec<String>,
     /// Whether both clusters have responded.
     has_responses: bool,
+    /// See `purpose::standbys_without_names`.
+    shared_standbys: Vec<String>,
 }
 
 /// For a route that an operator wants to add.
@@ -146,13 +157,18 @@ async fn check(
     let (engine, more) = engine?;
     settings.engine = engine;
     notes.extend(more);
-    let choices = defaults::choose(&mut settings, &open, &clusters);
+    let Checked { notes: of_conflicts, sharing } = conflicts::check_route(server, route, &settings, topics).await?;
+    let is_given = settings.options.purpose != Purpose::Auto;
+    let mut choices = Vec::from_iter(purpose::choose(&mut settings, !sharing.is_empty()));
+    choices.extend(defaults::choose(&mut settings, &open, &clusters));
     let settings = settings::checked(settings.marked())?;
     settings::check_engine(route, &settings)?;
-    notes.extend(conflicts::check_route(server, route, &settings, topics).await?);
+    let settings = purpose::storable(&leading.handle.state(), settings, is_given, |_| !sharing.is_empty())?;
+    let shared_standbys = purpose::standbys_without_names(&leading.handle.state(), &sharing);
+    notes.extend(of_conflicts);
     notes.extend(record_options::filter_notes(&settings.options));
     if !is_served {
         notes.push(unserved(&settings.pool));
     }
-    Ok(NewRoute { settings, notes, choices, has_responses })
+    Ok(NewRoute { settings, notes, choices, has_responses, shared_standbys })
 }

@@ -35,6 +35,7 @@ pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Ve
         return vec![Note::from(format!("the target is not compared with the source yet; to do that: {plan}"))];
     };
     conditions.extend(forecast(&settings, &topics, &access));
-    conditions.retain(|condition| condition.state == ConditionState::Failed);
+    conditions
+        .retain(|condition| condition.state == ConditionState::Failed && condition.concerns(settings.options.purpose));
     merge_topics(conditions).iter().map(Note::from).collect()
 }

@@ -26,13 +26,20 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The topics of the source with their ids there and at the target, as far as they are known.
 pub type Topics = BTreeMap<TopicName, (TopicId, TopicId)>;
 
-/// Checks the topics that a new or changed route would copy. Returns notes.
+#[derive(Default)]
+pub struct Checked {
+    pub notes: Vec<String>,
+    /// The routes that bring other records into the same target topics.
+    pub sharing: BTreeSet<RouteName>,
+}
+
+/// Checks the topics that a new or changed route would copy.
 pub async fn check_route(
     server: &Server,
     route: &RouteName,
     settings: &RouteSettings,
     topics: Topics,
-) -> Result<Vec<String>, RequestError> {
+) -> Result<Checked, RequestError> {
     let route = route.clone();
     let wanted = settings.clone();
     let added =
@@ -76,7 +83,7 @@ pub async fn check_topic(
         if is_known { None } else { state.routes().get(route).map(|known| known.settings.clone()) }
     };
     let Some(settings) = settings else { return Ok(Vec::new()) };
-    check_writers(server, &settings, vec![Flow::requested(route, &settings, topic, target)]).await
+    Ok(check_writers(server, &settings, vec![Flow::requested(route, &settings, topic, target)]).await?.notes)
 }
 
 /// Refuses to resume a switched route, or one with a topic that cannot be resumed.
@@ -178,14 +185,10 @@ fn added_flows(
     Ok(added)
 }
 
-/// Compares requested flows with the other routes at their target topics. Returns notes.
-async fn check_writers(
-    server: &Server,
-    settings: &RouteSettings,
-    flows: Vec<Flow>,
-) -> Result<Vec<String>, RequestError> {
+/// Compares requested flows with the other routes at their target topics.
+async fn check_writers(server: &Server, settings: &RouteSettings, flows: Vec<Flow>) -> Result<Checked, RequestError> {
     if flows.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Checked::default());
     }
     let leading = server.leading().await?;
     let sources = uninspected_sources(&leading.handle.state(), settings);
@@ -216,17 +219,29 @@ async fn check_writers(
         let conflicts = flows.iter().filter_map(|flow| topology.rolling_conflict(flow));
         refuse(&Vec::from_iter(conflicts.map(|what| Conflict { what, remedy: remedy.to_owned() })))?;
         notes.extend(flows.iter().find_map(|flow| note_on_switched_target(&topology, flow)));
-        Ok(notes)
+        let mut sharing = BTreeSet::new();
+        for flow in &flows {
+            let others = topology.writers(&flow.target).into_iter().filter(|other| other.route != flow.route);
+            sharing.extend(others.filter(|other| other.phase.is_active() && !other.is_parallel_to(flow) && !other.is_recovery).map(|other| other.route));
+        }
+        Ok(Checked { notes, sharing })
     })
     .await?
 }
 
-/// The routes that were added a moment ago, as by `apply`, and must not share a topic with this one, by their sources.
+/// The routes that were added a moment ago, as by `apply`, and for which it matters whether they share a topic with this
+/// one, by their sources.
 fn uninspected_sources(state: &State, settings: &RouteSettings) -> Vec<(ClusterConfig, Vec<RouteName>)> {
     let topology = Topology::of(state);
     let others = topology.routes_into(&settings.target).filter(|(_, other)| {
         let is_exclusive = settings.options.exclusive_flag().or(other.settings.options.exclusive_flag()).is_some();
-        is_exclusive && !other.has_discovered_topics && !other.is_switched() && other.settings != *settings
+        let may_aggregate = other.settings.source != settings.source
+            && settings.reverse_of.is_none()
+            && settings.why_feed(true).is_some();
+        (is_exclusive || may_aggregate)
+            && !other.has_discovered_topics
+            && !other.is_switched()
+            && other.settings != *settings
     });
     let mut by_source = BTreeMap::<_, Vec<RouteName>>::new();
     for (name, other) in others {

@@ -3,7 +3,7 @@
 use common::by_side::BySide;
 use common::config::{ClusterConfig, Engine, NameFilter, RouteSettings};
 use common::protection::{ALL_GROUPS, Protection, Protections};
-use common::route_options::{GivenOptions, OnPurge, Schemas};
+use common::route_options::{GivenOptions, OnPurge, Purpose, Schemas};
 use kafka_core::properties::registry;
 use leader::base::errors::RequestError;
 use proto::v1;
@@ -94,6 +94,8 @@ fn choose_groups(settings: &mut RouteSettings) -> Option<String> {
         "--provenance header gives the clusters different orders of the records"
     } else if settings.engine == Engine::Records {
         "that needs whole batches"
+    } else if settings.options.purpose == Purpose::Feed && !was_chosen {
+        "a feed keeps only those that --groups names"
     } else {
         settings.groups = Some(NameFilter { include: vec![ALL_GROUPS.to_owned()], exclude });
         settings.chosen.insert(Protection::Groups);

@@ -11,7 +11,9 @@ use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::{Error, ErrorKind};
 use leader::base::errors::RequestError;
 use leader::clusters::probes::TIMEOUT;
-use leader::routes::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
+use leader::routes::readers::{ROUTE_GROUP_PREFIX, is_of_replisome};
+use leader::routes::topics::notes::remedy_for_denied_group;
+use model::condition::{Code, Condition};
 use model::table::{Rejection, State};
 use tokio::time::timeout;
 
@@ -65,6 +67,15 @@ pub async fn check_at_source(
         ),
     };
     Err(refusal(settings, &why))
+}
+
+/// Set if the source denies the group that the fleet has named for a route.
+pub async fn denial(server: &Server, settings: &RouteSettings, source: ClusterConfig) -> Option<Condition> {
+    let group = settings.group.clone();
+    let error = server.probes.send(source, TIMEOUT, move |admin| admin.group_offsets(&group)).await.err()?;
+    let detail = format!("the route cannot copy, because it may not use its own consumer group: {error}");
+    (error.kind == ErrorKind::GroupDenied)
+        .then(|| Condition::failed(Code::InspectionFailed, detail, remedy_for_denied_group(settings)))
 }
 
 /// Who else uses the group, with the remedy.

@@ -11,6 +11,7 @@ mod group;
 mod path_change;
 pub(crate) mod plan;
 pub(crate) mod positions;
+mod purpose;
 pub(crate) mod record_options;
 pub(crate) mod recover;
 pub(crate) mod rolling_limits;
@@ -19,6 +20,7 @@ pub(crate) mod start;
 mod update;
 
 use common::ids::RouteName;
+use kafka_core::error::ErrorKind;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::{schemas, stranded};
@@ -43,7 +45,12 @@ pub async fn remove(server: &Server, request: v1::RemoveRouteRequest) -> Result<
     fence::check_removal(&handle.state(), &route, None)?;
     let fenced = fence::clusters_of(&handle.state(), &route);
     let settings = handle.state().routes().get(&route).map(|row| row.settings.clone());
-    let command = Command::RemoveRoute { route: route.clone(), keep_offsets: request.keep_offsets };
+    // The deletion of offsets that it could never commit would be denied too, and would block its name.
+    let has_never_copied =
+        handle.state().routes().get(&route).is_some_and(|row| !row.has_discovered_topics && row.partitions == 0);
+    let is_denied = handle.topic_errors().get(&route).is_some_and(|error| error.kind == ErrorKind::GroupDenied);
+    let keep_offsets = request.keep_offsets || has_never_copied && is_denied;
+    let command = Command::RemoveRoute { route: route.clone(), keep_offsets };
     let mut reply = path_change::propose(server, parse::context(request.context)?, command, notes).await?;
     if let Some(settings) = settings {
         reply.notes.extend(consistent::delete_journal(server, &route, &settings).await);

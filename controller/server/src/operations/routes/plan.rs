@@ -17,7 +17,7 @@ use model::table::Command;
 use proto::v1;
 use tokio::time::Instant;
 
-use super::{check_new, check_update, consistent};
+use super::{check_new, check_update, consistent, group};
 use crate::base::{Leadership, Server, parse};
 use crate::status::stalls::{Stall, stall_conditions};
 use crate::views::current_conditions;
@@ -55,11 +55,12 @@ pub async fn plan(server: &Server, request: v1::PlanRouteRequest) -> Result<v1::
     let markers = Markers::of(checker, preview.view.clone());
     let copies = first_copies::forecast(checker, view.clone(), preview.config.clone(), first_copies::PLAN_TIMEOUT);
     let config = preview.config.clone();
+    let denial = group::denial(server, &settings, view.source.clone());
     let responses = tokio::try_join!(
         server.probes.send_to_both(clusters, TIMEOUT, move |source, target| preview.changes(source, target)),
-        async { Ok(markers.await) }
+        async { Ok(tokio::join!(markers, denial)) }
     );
-    let (Planned { mut changes, mut conditions, topics }, markers) =
+    let (Planned { mut changes, mut conditions, topics }, (markers, denial)) =
         responses.map_err(|error| RequestError::Conflict(format!("a plan needs both clusters: {error}")))?;
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes, &mut conditions);
@@ -77,7 +78,7 @@ pub async fn plan(server: &Server, request: v1::PlanRouteRequest) -> Result<v1::
     let checked = checked?;
     conditions.extend(checked.conditions);
     copies.add_to_plan(&mut changes, &mut conditions);
-    conditions.extend(advice);
+    conditions.extend(advice.into_iter().chain(denial));
     if is_unchanged && trial.summary.is_some() {
         // The leader has judged by the route's copies, which a sample cannot do.
         trial.conditions.retain(|condition| condition.code != Code::FilterDropsAll);
@@ -92,6 +93,7 @@ pub async fn plan(server: &Server, request: v1::PlanRouteRequest) -> Result<v1::
     let mut conditions = refresh(earlier, conditions);
     stalls.retain(|stall| topics.contains_key(&stall.topic) && (is_unchanged || !stall.reason.heals()));
     conditions.extend(stall_conditions(stalls));
+    conditions.retain(|condition| condition.concerns(settings.options.purpose));
     Ok(v1::PlanRouteReply {
         changes: rows(Planned { changes, conditions, topics }),
         coverage: checked.coverage.summary(),

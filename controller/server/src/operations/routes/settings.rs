@@ -7,7 +7,7 @@ use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
 use common::plural::listed;
 use common::protection::Protection;
-use common::route_options::{GivenOptions, OnDelete, OnPurge, ReplicationFactor, Schemas, Value};
+use common::route_options::{GivenOptions, OnDelete, OnPurge, Purpose, ReplicationFactor, Schemas, Value};
 use common::{command, shell};
 use kafka_core::engines::Wanted;
 use leader::base::errors::RequestError;
@@ -82,7 +82,7 @@ pub fn check_repeated(
         options: request.options,
         ..v1::UpdateRouteRequest::default()
     };
-    let wanted = RouteSettings {
+    let mut wanted = RouteSettings {
         source: parse::name(&request.source)?,
         target: parse::name(&request.target)?,
         engine: match engines::wanted(request.engine, request.delivery)? {
@@ -91,6 +91,9 @@ pub fn check_repeated(
         },
         ..updated(route, known, update)?
     };
+    if wanted.options.purpose == Purpose::Auto {
+        wanted.options.purpose = known.options.purpose;
+    }
     let differences = flags(known).into_iter().zip(flags(&wanted)).filter(|(known, wanted)| known != wanted);
     let differences: Vec<_> =
         differences.map(|((flag, known), (_, wanted))| format!("{flag} is {known}, not {wanted}")).collect();
@@ -255,6 +258,9 @@ fn with_options(mut to: RouteSettings, request: v1::RouteOptions) -> Result<Rout
     }
     if request.widen_topics.is_some_and(|number| v1::WidenTopics::try_from(number).is_err()) {
         return Err(RequestError::Invalid("--widen-topics: must be on or off".into()));
+    }
+    if request.purpose.is_some_and(|number| v1::Purpose::try_from(number).is_err()) {
+        return Err(RequestError::Invalid("--purpose: must be standby or feed".into()));
     }
     let given = GivenOptions::from(request);
     if has_schemas && given.schemas.is_none() {

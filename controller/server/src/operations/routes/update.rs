@@ -8,6 +8,7 @@ use common::config::{ClusterConfig, RouteSettings, TOPIC};
 use common::ids::{RouteName, TopicName};
 use common::plural::counted_with;
 use common::protection::Protection;
+use common::route_options::Purpose;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::topics::markers;
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 
 use super::checks::{admit, compare, covered, unserved};
 use super::engines::{self, TargetTopics};
-use super::{conflicts, consistent, defaults, path_change, record_options, recover, rolling_limits, settings};
+use super::{conflicts, consistent, defaults, path_change, purpose, record_options, recover, rolling_limits, settings};
 use crate::base::{Server, parse};
 use crate::operations::fence;
 
@@ -82,10 +83,11 @@ pub async fn check_update(server: &Server, request: v1::UpdateRouteRequest) -> R
     if request.exclude_groups.as_ref().is_some_and(|groups| !groups.patterns.is_empty()) {
         open.insert(Protection::Groups);
     }
-    let RouteUpdate { from, mut to, clusters, unmatched, unseen, targets, mut notes } = {
-        let leading = server.leading().await?;
-        RouteUpdate::read(&leading.handle.state(), &route, request)?
-    };
+    let handle = server.leading().await?.handle;
+    let RouteUpdate { from, mut to, clusters, unmatched, unseen, targets, mut notes } =
+        RouteUpdate::read(&handle.state(), &route, request)?;
+    let has_purpose = to.options.purpose != Purpose::Auto;
+    purpose::change_from(handle.state().purpose(&route), &mut to, &mut open);
     if let Some(wanted) = wanted {
         let exact = is_exact.then(|| TargetTopics::new(&to, targets)).transpose()?;
         let (engine, more) = engines::find(server, wanted, &to, &clusters, exact).await?;
@@ -95,13 +97,14 @@ pub async fn check_update(server: &Server, request: v1::UpdateRouteRequest) -> R
     let choices = defaults::choose(&mut to, &open, &clusters);
     let to = settings::checked(to.marked())?;
     settings::check_engine(&route, &to)?;
+    let to = purpose::storable(&handle.state(), to, has_purpose, |state| state.has_shared_target(&route))?;
     if (&from.filter, &from.rename, from.has_provenance()) != (&to.filter, &to.rename, to.has_provenance()) {
         let (more, mut topics) = compare(server, &route, &to, clusters).await?;
         notes.extend(more);
         // Topics that are copied already were checked when they were added.
         let known = parse::matcher(&from.filter)?;
         topics.retain(|topic, _| !known.matches(topic) || from.has_provenance() != to.has_provenance());
-        notes.extend(conflicts::check_route(server, &route, &to, topics).await?);
+        notes.extend(conflicts::check_route(server, &route, &to, topics).await?.notes);
     }
     if to.has_provenance() && !from.has_provenance() {
         notes.push(
@@ -152,7 +155,6 @@ struct RouteUpdate {
 
 impl RouteUpdate {
     fn read(state: &State, route: &RouteName, request: v1::UpdateRouteRequest) -> Result<Self, RequestError> {
-        let has_start = request.start.is_some();
         let keeps_named_targets = request.keep_named_targets;
         let known = lookup::route(state, route)?;
         recover::check_not_recovery(state, route)?;
@@ -163,10 +165,12 @@ impl RouteUpdate {
         let clusters = lookup::clusters(state, &from)?;
         let mut notes = settings::dropped_pattern_notes(&from, &to);
         notes.extend(record_options::update_notes(&from.options, &to.options));
-        if has_start && known.has_discovered_topics {
-            notes.push(
-                "--start has no effect now: it applies to partitions that existed when the route was added".into(),
-            );
+        if from.start != to.start && known.has_discovered_topics {
+            return Err(RequestError::Conflict(format!(
+                "route {route}: --start cannot be changed, because the route has found where its partitions start; to skip a \
+                 backlog, remove the route, and add it again with that --start: {}",
+                command!("replisome route remove {}", route)
+            )));
         }
         if from.pool != to.pool && !state.served_pools().contains(&to.pool) {
             notes.push(unserved(&to.pool));

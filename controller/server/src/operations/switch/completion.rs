@@ -16,7 +16,7 @@ use leader::LeaderHandle;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::checks::{own_topics, switch_kind};
-use leader::routes::groups::take_back;
+use leader::routes::groups;
 use leader::routes::schemas;
 use leader::routes::topics::settings::timestamps::Exchange;
 use model::switch::{Observation, Obstacle, Report, SourcePosition};
@@ -168,7 +168,9 @@ impl Execution<'_> {
             observed.lag = Lag::UNKNOWN;
             notes.push("the earlier switch is adopted; the reverse route and all groups keep their offsets".into());
         } else {
-            notes.extend(take_back(&checker, route, &self.switch).await);
+            if self.switch.plan.is_failover() || observed.replaces_offsets() {
+                notes.extend(groups::hand_over(&checker, route, &self.switch).await?.map_err(Obstacle::WaitingFor)?);
+            }
             self.commit_offsets_of_cut().await?;
         }
         let moved_groups = MovedGroups::of(handle, route, &self.switch.plan, observed);

@@ -28,12 +28,6 @@ use crate::operations::fence::round;
 const CLOSED_MAX: Duration = Duration::from_secs(60);
 const LAG_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Whether a switch that could complete must call `close_source` first.
-pub fn must_close_source(handle: &LeaderHandle, route: &RouteName, switch: &Switch, fence: &SourceFence) -> bool {
-    let is_fenced = handle.state().routes().get(route).is_some_and(|route| route.settings.options.fence);
-    is_fenced && switch.plan.is_planned() && !matches!(fence, SourceFence::Closed { .. })
-}
-
 /// Without an obstacle, each responding broker denies writes, and the lag of the route was read after that.
 pub async fn close_source(
     handle: &LeaderHandle,

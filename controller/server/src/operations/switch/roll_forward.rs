@@ -15,7 +15,6 @@ use consistent::journal::Journal;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::{Error, ErrorKind};
 use leader::base::errors::RequestError;
-use leader::routes::groups::homes::selects;
 use leader::routes::journal::JournalView;
 use model::condition::{Code, Condition};
 use model::switch::Obstacle;
@@ -46,7 +45,7 @@ impl Execution<'_> {
         Ok(())
     }
 
-    /// Call it after `take_back`, whose offsets are older. It also records what the failover delivers.
+    /// Call it after `hand_over`, whose offsets are older. It also records what the failover delivers.
     pub(super) async fn commit_offsets_of_cut(&mut self) -> Result<(), Interruption> {
         let (Some(view), Some(cut)) = (self.journal(), self.work.cut.clone()) else { return Ok(()) };
         let handle = &self.leading.handle;
@@ -175,7 +174,7 @@ fn event_prefix(route: &RouteName) -> String {
 
 fn use_of(route: &Route, group: &str) -> GroupUse {
     let settings = &route.settings;
-    if !selects(route, group) || route.groups_at_target.contains_key(group) {
+    if !route.selects_group(group) || route.groups_at_target.contains_key(group) {
         GroupUse::NotKept
     } else if settings.names_groups() || route.synced.groups.contains(group) {
         GroupUse::Kept

@@ -93,44 +93,38 @@ impl Execution<'_> {
             Some(_) => Stage::CutOver,
         };
         let mut observed = self.observe(stage).await?;
-        let mut step = self.decide(stage, &mut observed).await?;
-        let handle = &self.leading.handle;
-        if step == Step::Complete && fence::must_close_source(handle, route, &self.switch, &self.work.fence) {
-            if let Some(obstacle) = fence::close_source(handle, route, &self.switch, &mut self.work.fence).await? {
-                step = Step::Stay(obstacle);
-            } else {
-                observed = self.observe(stage).await?;
-                step = self.decide(stage, &mut observed).await?;
-            }
-        }
-        // A broker can fail after the checks, or shortly before the fence has closed.
-        if step == Step::Complete && stage == Stage::Paused && !self.switch.plan.starts_rolling() {
-            let plan = &self.switch.plan;
-            let found = source_replicas::check(&self.server.checker().await?, route, plan).await?;
-            step = obstacle_by(found.as_slice(), plan).map_or(step, Step::Stay);
-        }
         let mut state = self.switch.state();
-        let mut obstacle = None;
-        match step {
-            Step::Stay(why) => obstacle = Some(why),
-            Step::CheckClusters => {
-                let checks = checks::for_step(self.server, route, &self.switch.plan, self.work).await?;
-                self.work.machine.on_cluster_checks(checks, Instant::now().into_std());
-            }
-            Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::OtherRoutes),
-            Step::Pause => {
-                obstacle = self.pause().await?;
-                if obstacle.is_none() {
-                    state = SwitchState::Paused;
+        // Three steps read what the machine needs for its decision, and each comes at most once.
+        let obstacle = loop {
+            let step = self.work.machine.next(stage, &self.switch.plan, &observed, Instant::now().into_std());
+            let found = match step {
+                Step::CloseSource => self.close_source(stage, &mut observed).await?,
+                Step::CheckReplicas => self.check_replicas().await?,
+                Step::ReadTarget => self.read_target(&mut observed).await?,
+                Step::Stay(why) => break Some(why),
+                Step::CheckClusters => {
+                    let checks = checks::for_step(self.server, route, &self.switch.plan, self.work).await?;
+                    self.work.machine.on_cluster_checks(checks, Instant::now().into_std());
+                    break None;
                 }
-            }
-            Step::Drain => {
-                self.change(SwitchChange::Drain).await?;
-                state = SwitchState::Draining;
-            }
-            Step::Complete if self.switch.plan.starts_rolling() => return self.start_rolling(observed).await,
-            Step::Complete => return self.complete(observed).await,
-        }
+                Step::Pause if self.request.keep_draining => break Some(Obstacle::OtherRoutes),
+                Step::Pause => {
+                    let obstacle = self.pause().await?;
+                    if obstacle.is_none() {
+                        state = SwitchState::Paused;
+                    }
+                    break obstacle;
+                }
+                Step::Drain => {
+                    self.change(SwitchChange::Drain).await?;
+                    state = SwitchState::Draining;
+                    break None;
+                }
+                Step::Complete if self.switch.plan.starts_rolling() => return self.start_rolling(observed).await,
+                Step::Complete => return self.complete(observed).await,
+            };
+            self.work.machine.on_result(step, found);
+        };
         Ok(self.work.machine.report(state, obstacle, &self.switch.plan, observed))
     }
 
@@ -150,6 +144,7 @@ impl Execution<'_> {
         if stage != Stage::Draining && observed.needs_source_writes() {
             observed.on_source_writes(source_writes::find(self.server, route, &plan.topics).await?);
         }
+        observed.is_source_open &= !matches!(self.work.fence, SourceFence::Closed { .. });
         Ok(observed)
     }
 
@@ -175,31 +170,31 @@ impl Execution<'_> {
         Ok(None)
     }
 
-    /// Reads the target before the switch drains again. Producers may have started there, and no worker sees them during
-    /// the pause. The reverse route would skip their records if further copies followed them.
-    async fn decide(&mut self, stage: Stage, observed: &mut Observation) -> Result<Step, RequestError> {
-        let now = Instant::now().into_std();
-        let step = self.work.machine.next(stage, &self.switch.plan, observed, now);
-        if step != Step::Drain || observed.is_only_rolling(&self.switch.plan) {
-            return Ok(step);
+    async fn close_source(
+        &mut self,
+        stage: Stage,
+        observed: &mut Observation,
+    ) -> Result<Option<Obstacle>, RequestError> {
+        let handle = &self.leading.handle;
+        let obstacle = fence::close_source(handle, &self.request.route, &self.switch, &mut self.work.fence).await?;
+        if obstacle.is_none() {
+            *observed = self.observe(stage).await?;
         }
-        let route = &self.request.route;
-        let found = cutover::find(
-            self.server,
-            &self.leading.handle,
-            route,
-            &self.switch,
-            Scope::All,
-            &mut OpenSearches::default(),
-        )
-        .await?;
-        if found.shared.is_empty()
-            && let Some(why) = found.waiting_for
-        {
-            return Ok(Step::Stay(Obstacle::WaitingFor(why)));
-        }
+        Ok(obstacle)
+    }
+
+    async fn check_replicas(&self) -> Result<Option<Obstacle>, RequestError> {
+        let plan = &self.switch.plan;
+        let found = source_replicas::check(&self.server.checker().await?, &self.request.route, plan).await?;
+        Ok(obstacle_by(found.as_slice(), plan))
+    }
+
+    async fn read_target(&self, observed: &mut Observation) -> Result<Option<Obstacle>, RequestError> {
+        let handle = &self.leading.handle;
+        let searches = &mut OpenSearches::default();
+        let found = cutover::find(self.server, handle, &self.request.route, &self.switch, Scope::All, searches).await?;
         observed.add_shared(&found.shared);
-        Ok(self.work.machine.next(stage, &self.switch.plan, observed, now))
+        Ok(found.waiting_for.filter(|_| found.shared.is_empty()).map(Obstacle::WaitingFor))
     }
 
     /// For the reverse route, in case it does not exist.

@@ -8,7 +8,7 @@ mod topics;
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::ClusterConfig;
-use common::ids::{ClusterName, RouteName};
+use common::ids::{ClusterName, Revision, RouteName};
 use common::states::MigrationStage;
 use leader::LeaderHandle;
 use leader::base::errors::RequestError;
@@ -57,7 +57,12 @@ impl View {
         let state = handle.state();
         let name = state.rolling_of(requested).map_or(requested, |(forward, _)| forward);
         let route = lookup::route(&state, name)?;
-        if route.is_leaving() || route.is_recovery() || route.settings.has_provenance() {
+        let has_begun = route.rolling.is_some() || route.last_switch != Revision(0) || route.is_switched();
+        if route.is_leaving()
+            || route.is_recovery()
+            || route.settings.has_provenance()
+            || state.is_feed(name) && !has_begun
+        {
             return Ok(None);
         }
         let reverses = reverse_routes(&state, name, route);

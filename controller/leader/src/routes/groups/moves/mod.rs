@@ -13,6 +13,7 @@
 
 #[cfg(test)]
 mod moves_test;
+pub(crate) mod requests;
 mod texts;
 
 use std::collections::BTreeSet;

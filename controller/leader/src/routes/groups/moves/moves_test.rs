@@ -160,7 +160,8 @@ fn missing_and_settled_records_must_be_accepted() {
 
 #[test]
 fn offsets_that_only_the_standby_has_come_along_unless_they_were_deleted() {
-    let mut parts = [group(|group| group.standby_only = group.positions.drain(..).map(|one| one.target).collect())];
+    let mut parts =
+        [group(|group| group.standby_only = group.positions.drain(..).map(|one| (one.target, 0)).collect())];
     assert_eq!(decide(&request("west", None), &parts), taken_along());
     assert_eq!(decide(&request("east", None), &parts), kept(0));
     assert_eq!(decide(&request("west", Some("west")), &parts), overwritten());
@@ -199,7 +200,7 @@ fn progress_is_taken_along_only_once_it_is_known_what_that_repeats() {
 #[test]
 fn an_offset_that_the_home_lacks_is_no_conflict_and_brings_no_reset_along() {
     let mut parts = [GroupStatus { has_other_commits: true, has_conflict: true, ..group(|_| {}) }];
-    parts[0].standby_only.insert(Position::translated(0, 0).source);
+    parts[0].standby_only.insert(Position::translated(0, 0).source, 0);
     assert_eq!(decide(&request("east", None), &parts), kept(0));
     parts[0].has_conflict = false;
     parts[0].positions[0].standing = Standing::SetBack;

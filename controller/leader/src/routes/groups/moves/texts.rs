@@ -7,7 +7,7 @@ use common::plural::{counted, counted_with, grouped, listed, listed_up_to};
 use kafka_core::client::admin::GroupMember;
 
 use super::Part;
-use crate::routes::groups::status::{Position, Running, lingers};
+use crate::routes::groups::status::{Position, Running};
 
 const NAMED_MEMBERS_MAX: usize = 3;
 
@@ -18,7 +18,7 @@ pub(super) fn running(running: &Running, cluster: &ClusterName) -> String {
         ),
         Running::Members(members) => {
             let names = listed_up_to(NAMED_MEMBERS_MAX, BTreeSet::from_iter(members.iter().map(member)));
-            let advice = if members.iter().any(lingers) {
+            let advice = if members.iter().any(|member| member.lingers()) {
                 "static members and Kafka Streams stay after they have stopped, until their session.timeout.ms has passed \
                  (45 s by default); stop them, and then wait or add --remove-members"
             } else {
@@ -88,7 +88,7 @@ pub(super) fn conflict(Part { home, standby, group, .. }: &Part<'_>) -> String {
             position.source, position.next_at_source
         ))
     });
-    let extra = group.standby_only.iter().map(|partition| format!("{partition} has an offset only at {standby}"));
+    let extra = group.standby_only.keys().map(|partition| format!("{partition} has an offset only at {standby}"));
     format!(
         "both clusters have commits of their own, or a new leader cannot rule that out: {}; choose with \
          --offsets-from {home} or --offsets-from {standby}",

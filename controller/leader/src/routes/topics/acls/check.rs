@@ -13,11 +13,13 @@ use kafka_core::client::admin::{AccessWithoutAcls, ClusterAdmin};
 use kafka_core::client::quota::{Quota, Quotas};
 use kafka_core::error::{Error, ErrorKind};
 use model::condition::{Code, Condition};
+use model::coverage::SourceGroups;
 
 use super::without_fence;
 use crate::Checker;
 use crate::clusters::probes::TIMEOUT;
 use crate::driver::scope::{CheckScope, Purpose};
+use crate::routes::readers;
 use crate::routes::topics::acls::exposure::{Exposure, Readers};
 use crate::routes::topics::acls::permissions::{Names, is_for_fleet};
 
@@ -41,15 +43,33 @@ pub struct Access {
     users: Result<BTreeSet<ScramUser>, Error>,
     quotas: Result<Quotas, Error>,
     pub(super) may_allow_everyone: Result<bool, Error>,
-    /// Only on request.
-    groups: Result<Vec<String>, Error>,
+    /// Only on request, and with their topics only for a route without `--groups`.
+    groups: Result<SourceGroups, Error>,
+}
+
+/// What a route needs to know about the groups of its source.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+enum Groups {
+    None,
+    Names,
+    WithTopics,
+}
+
+impl Groups {
+    fn of(settings: &RouteSettings) -> Self {
+        match settings.groups {
+            None => Self::None,
+            Some(_) if settings.has_unnamed_groups() => Self::WithTopics,
+            Some(_) => Self::Names,
+        }
+    }
 }
 
 impl Access {
     /// Like `of_both`, but once for all checks.
     pub(super) async fn shared(scope: &CheckScope) -> Arc<BySide<Self>> {
         let CheckScope { checker, settings, clusters, .. } = scope;
-        let key = (settings.source.clone(), settings.target.clone(), settings.groups.is_some());
+        let key = (settings.source.clone(), settings.target.clone(), Groups::of(settings));
         scope.responses.get(key, Self::of_both(checker, settings, clusters.clone())).await
     }
 
@@ -60,17 +80,21 @@ impl Access {
         BySide { source, target }: BySide<ClusterConfig>,
     ) -> BySide<Self> {
         let (source, target) =
-            tokio::join!(Self::of(checker, source, settings.groups.is_some()), Self::of(checker, target, false));
+            tokio::join!(Self::of(checker, source, Groups::of(settings)), Self::of(checker, target, Groups::None));
         BySide { source, target }
     }
 
-    async fn of(checker: &Checker, cluster: ClusterConfig, with_groups: bool) -> Self {
+    async fn of(checker: &Checker, cluster: ClusterConfig, wanted: Groups) -> Self {
         let config = cluster.clone();
         let log = checker.handle.context.log.clone();
         let request = move |admin: &dyn ClusterAdmin| {
             let acls = without_fence::read(&*log, &config.name, admin);
             let has_acls = matches!(acls, Ok(Some(_)));
-            let groups = if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) };
+            let groups = if wanted != Groups::None && has_acls {
+                readers::read(admin, |_| wanted == Groups::WithTopics)
+            } else {
+                Ok(SourceGroups::new())
+            };
             let may_allow_everyone = if has_acls {
                 admin.access_without_acls().map(AccessWithoutAcls::may_allow_everyone)
             } else {
@@ -85,7 +109,7 @@ impl Access {
                 groups,
             })
         };
-        let response = checker.probes.send_coalesced(cluster.clone(), with_groups, TIMEOUT, request).await;
+        let response = checker.probes.send_coalesced(cluster.clone(), wanted, TIMEOUT, request).await;
         response.map(Arc::unwrap_or_clone).unwrap_or_else(|error| Self {
             cluster,
             acls: Err(error.clone()),
@@ -141,7 +165,10 @@ fn compare_at(
     let none = BTreeSet::new();
     let acls = source.acls.as_ref().ok().and_then(Option::as_ref).unwrap_or(&none);
     // Without the ACLs or the groups, more users count as needed, and the permissions are unknown.
-    let names = Names::new(settings, topics.iter(), source.groups.as_deref().unwrap_or_default(), acls);
+    let groups = source.groups.as_ref().ok();
+    let read_by = |group: &str| groups.and_then(|groups| groups.get(group)).into_iter().flatten();
+    let names = Names::new(settings, topics.iter(), groups.into_iter().flat_map(SourceGroups::keys), acls)
+        .with_readers(settings, |group| read_by(group).any(|topic| topics.contains_key(topic)));
     vec![
         lacking(moment, settings, &names, source, target).unwrap_or_else(|why| {
             Condition::unknown(Code::AclsMissing, format_args!("the target may lack permissions: {why}"))

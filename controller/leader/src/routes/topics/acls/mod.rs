@@ -206,7 +206,8 @@ impl Acls {
             true => _ = self.history.withheld.get_or_insert_with(|| here.clone()),
             false => self.history.withheld = Some(BTreeSet::new()),
         }
-        let mut wanted = names.translate(here);
+        let is_reader = |group: &str| view.synced.has_group(group) || view.groups_at_target.contains(group);
+        let mut wanted = names.with_readers(&view.settings, is_reader).translate(here);
         // After a restore, the denials at the source can be those of the fence, and would close the active cluster.
         if target.acls()?.is_some_and(|acls| OwnAcls::of(&log.read(), &view.target.name).is_lifted(acls)) {
             wanted.retain(|acl, _| !acl.is_write_denial());

@@ -8,8 +8,7 @@ use common::ids::TopicName;
 use kafka_core::client::acl::{Acl, AclIndex, Resource, ScramUser, WILDCARD, WILDCARD_PRINCIPAL};
 use model::name_matcher::NameMatcher;
 
-/// The start of the names of the groups in which routes store their offsets.
-const OWN_GROUPS: &str = "replisome.";
+use crate::routes::readers::ROUTE_GROUP_PREFIX;
 
 /// The topics and groups of a route, each with its name on the other cluster.
 #[derive(Clone, Debug, Default)]
@@ -25,14 +24,14 @@ impl Names {
     pub fn new<'a>(
         settings: &RouteSettings,
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
-        groups: &'a [String],
+        groups: impl IntoIterator<Item = &'a String>,
         acls: impl IntoIterator<Item = &'a Acl>,
     ) -> Self {
         let matcher = settings.groups.as_ref().and_then(|filter| NameMatcher::new(filter).ok());
         let named =
             acls.into_iter().filter(|acl| acl.resource == Resource::Group && !acl.is_prefix && acl.name != WILDCARD);
-        let selected = groups.iter().chain(named.map(|acl| &acl.name)).filter(|group| {
-            !group.starts_with(OWN_GROUPS)
+        let selected = groups.into_iter().chain(named.map(|acl| &acl.name)).filter(|group| {
+            !group.starts_with(ROUTE_GROUP_PREFIX)
                 && **group != settings.group
                 && matcher.as_ref().is_some_and(|matcher| matcher.selects(group) == Ok(true))
         });
@@ -41,6 +40,14 @@ impl Names {
             groups: selected.map(|group| (group.clone(), group.clone())).collect(),
             route_group: settings.group.clone(),
         }
+    }
+
+    /// Without `--groups`, the patterns match every name, and the route keeps only the groups that read its topics.
+    pub fn with_readers(mut self, settings: &RouteSettings, is_reader: impl Fn(&str) -> bool) -> Self {
+        if settings.has_unnamed_groups() {
+            self.groups.retain(|group, _| is_reader(group));
+        }
+        self
     }
 
     pub fn groups(&self) -> impl Iterator<Item = &String> {
@@ -83,8 +90,8 @@ impl Names {
         let followed: BTreeSet<&Acl> = needed.values().copied().collect();
         let principals = principals(&followed);
         let others = here.iter().filter(|acl| {
-            let is_own =
-                acl.resource == Resource::Group && (acl.name.starts_with(OWN_GROUPS) || acl.name == self.route_group);
+            let is_own = acl.resource == Resource::Group
+                && (acl.name.starts_with(ROUTE_GROUP_PREFIX) || acl.name == self.route_group);
             acl.resource != Resource::Topic
                 && !is_own
                 && !followed.contains(acl)

@@ -13,11 +13,12 @@ pub(super) struct Filled {
     pub source_start: i64,
 }
 
-/// The records of a partition can be copies whose originals are all deleted. That is believed only if another partition
-/// has copies, and of a repartition topic, which Kafka Streams purges all the time.
-pub(super) fn foreign_records(topic: &TopicName, partitions: &[Filled]) -> Option<Foreign> {
+/// The records of a partition can be copies whose originals are all deleted. That is believed only if the topic
+/// `was_copied` by an earlier route, if another partition has copies, and of a repartition topic, which Kafka Streams
+/// purges all the time.
+pub(super) fn foreign_records(topic: &TopicName, was_copied: bool, partitions: &[Filled]) -> Option<Foreign> {
     let may_outlive_originals =
-        partitions.iter().any(|one| one.copies.is_some()) || topic.as_str().ends_with("-repartition");
+        was_copied || partitions.iter().any(|one| one.copies.is_some()) || topic.as_str().ends_with("-repartition");
     let is_foreign = |one: &&Filled| match one.copies {
         Some(copies) => copies.has_foreign_records,
         None => one.source_start == 0 || !may_outlive_originals,

@@ -71,12 +71,20 @@ impl Searches {
         }
         for ((topic, name), partitions) in results {
             let is_known_target = has_other_route(&log.read(), view, topic, name);
-            searches.add(&Reporter { view, is_mirror: false, topic, name }, partitions, is_known_target);
+            let Evidence { source, target, .. } = &topics[topic].1;
+            let was_copied = target.as_ref().is_some_and(|target| log.read().has_copied((source.id, target.id)));
+            searches.add(&Reporter { view, is_mirror: false, topic, name }, partitions, is_known_target, was_copied);
         }
         Ok(searches)
     }
 
-    fn add(&mut self, reporter: &Reporter<'_>, partitions: Result<Vec<Filled>, Error>, is_known_target: bool) {
+    fn add(
+        &mut self,
+        reporter: &Reporter<'_>,
+        partitions: Result<Vec<Filled>, Error>,
+        is_known_target: bool,
+        was_copied: bool,
+    ) {
         let Reporter { view, topic, .. } = *reporter;
         let contents = self.contents.entry(topic.clone()).or_default();
         let partitions = match partitions {
@@ -92,7 +100,7 @@ impl Searches {
             }
         };
         if !is_known_target {
-            contents.foreign = foreign_records(topic, &partitions);
+            contents.foreign = foreign_records(topic, was_copied, &partitions);
         }
         if copies_again(view) {
             return;

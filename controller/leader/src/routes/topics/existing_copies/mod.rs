@@ -67,6 +67,8 @@ struct StartingTopic {
     /// Whether other records in the target topic are no surprise: a route of the fleet writes it, or the route's group
     /// has offsets for it.
     is_known_target: bool,
+    /// See `State::has_copied`.
+    was_copied: bool,
 }
 
 struct StartingPartition {
@@ -243,7 +245,8 @@ impl CopyFinder {
             }
             let has_offsets = observed.stored.range(partitions_of(topic)).next().is_some();
             let is_known_target = has_offsets || has_other_route(&state, view, topic, name);
-            let mut new = StartingTopic { facts: *facts, partitions, is_known_target };
+            let mut new =
+                StartingTopic { facts: *facts, partitions, is_known_target, was_copied: state.has_copied(facts.ids()) };
             if let Some(known) = earlier.remove(topic) {
                 new.keep_progress(known);
             }
@@ -395,7 +398,7 @@ impl StartingTopic {
         found.contents = Contents {
             ambiguous: report::ambiguous(reporter, &found.start_after),
             incomplete: report::known_gap(topic, &found.copies),
-            foreign: if self.is_known_target { None } else { foreign_records(topic, &searched) },
+            foreign: if self.is_known_target { None } else { foreign_records(topic, self.was_copied, &searched) },
             growing_topic: None,
         };
         SearchResult::Final(found)

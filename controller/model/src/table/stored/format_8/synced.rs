@@ -14,7 +14,7 @@ use crate::table::types::synced::{AddedAcl, ConfigBaseline, SyncChange, Synced, 
 
 messages! {
     Synced as Synced { configs, acls, groups, translations };
-    Translations as Translations { offsets, is_in_use };
+    Translations as Translations { offsets, is_in_use, at_target };
     ConfigBaseline as ConfigBaseline { copied, pending };
     AddedAcl as AddedAcl { acl, source_name, source_is_prefix };
     Acl as Acl { resource, name, is_prefix, principal, host, operation, allows };

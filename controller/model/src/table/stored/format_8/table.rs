@@ -123,6 +123,7 @@ mod field {
     pub const LEFT_IMPORT: u32 = 14;
     pub const FENCE: u32 = 15;
     pub const IDENTITY: u32 = 16;
+    pub const FORMER_COPY: u32 = 17;
 }
 
 /// Appends rows.
@@ -197,6 +198,12 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
     for (cluster, identity) in &state.identities {
         out.row(field::IDENTITY, &m::IdentifiedCluster { cluster: cluster.store(), identity: identity.store() });
     }
+    for (source, target) in &state.former_copies {
+        out.row(
+            field::FORMER_COPY,
+            &m::FormerCopy { source_topic_id: source.store(), target_topic_id: target.store() },
+        );
+    }
     out.0
 }
 
@@ -219,7 +226,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
                 let id: RoutePartition = Stored::load(row.id.clone())?;
                 partitions.push((id, Stored::load(row)?));
             }
-            field if field <= field::IDENTITY => load_row(&mut state, field, row)?,
+            field if field <= field::FORMER_COPY => load_row(&mut state, field, row)?,
             _ => return Err(Unreadable::Later("a row")),
         }
     }
@@ -283,6 +290,10 @@ fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable>
         field::IDENTITY => {
             let row = read::<m::IdentifiedCluster>(row)?;
             state.identities.insert(Stored::load(row.cluster)?, Stored::load(row.identity)?);
+        }
+        field::FORMER_COPY => {
+            let row = read::<m::FormerCopy>(row)?;
+            state.former_copies.push_back((Stored::load(row.source_topic_id)?, Stored::load(row.target_topic_id)?));
         }
         field::TOKEN => {
             let row = read::<m::Token>(row)?;

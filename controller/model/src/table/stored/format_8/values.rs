@@ -8,8 +8,8 @@ use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::StartPosition;
 use common::protection::{Protection, Protections};
 use common::route_options::{
-    GivenOptions, Offsets, OnDelete, OnExistingCopies, OnPurge, Provenance, Rate, ReplicationFactor, RouteOptions,
-    Schemas, WidenTopics,
+    GivenOptions, Offsets, OnDelete, OnExistingCopies, OnPurge, Provenance, Purpose, Rate, ReplicationFactor,
+    RouteOptions, Schemas, WidenTopics,
 };
 use proto::store as m;
 
@@ -70,6 +70,7 @@ enumerations! {
     OnDelete { Stop, Keep, Delete }
     Schemas { None, Check, Copy, Translate }
     WidenTopics { Auto, On, Off }
+    Purpose { Auto, Standby, Feed }
     Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned, Rack, Undivided }
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
@@ -111,6 +112,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             declined,
         } = self;
         let RouteOptions {
+            purpose,
             group_id,
             provenance,
             on_delete,
@@ -147,6 +149,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             target: target.store(),
             pool: pool.store(),
             group: group.store(),
+            purpose: purpose.store(),
             group_id,
             delivery: m::Delivery::AtLeastOnce.into(),
             engine: engine.store(),
@@ -228,6 +231,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             chosen: load_protections(&message.chosen)?,
             declined: load_protections(&message.declined)?,
             options: RouteOptions::default().with(GivenOptions {
+                purpose: Some(Stored::load(message.purpose)?),
                 group_id: Some(message.group_id),
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),

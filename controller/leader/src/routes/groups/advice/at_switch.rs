@@ -14,10 +14,10 @@ use common::reason::Side;
 use model::condition::{Code, Condition};
 use model::table::{Command, State, SwitchPlan};
 
-use super::conditions::{refused, standby_only};
-use super::homes::{Homes, Syncs, move_commands};
-use super::moves::{Decision, MoveOptions, WholeGroup};
-use super::status::Running;
+use super::{standby_only, unkept};
+use crate::routes::groups::homes::{Homes, Syncs};
+use crate::routes::groups::moves::{Decision, MoveOptions, WholeGroup};
+use crate::routes::groups::status::Running;
 use crate::{Checker, LeaderHandle};
 
 /// What a switch decides for the groups that move: by `check`, and by the list of the route's groups.
@@ -48,7 +48,7 @@ fn for_switch(state: &State, syncs: &Syncs, route: &RouteName, plan: &SwitchPlan
     let Some(homes) = Homes::of(state, syncs, route) else { return Vec::new() };
     let mut conditions = Vec::from_iter(syncs.get(route).and_then(|sync| standby_only(&homes, sync, Side::Source)));
     if !plan.starts_rolling() && homes.route.settings.has_unnamed_groups() {
-        conditions.extend(syncs.get(route).and_then(|sync| refused(&homes, sync)));
+        conditions.extend(syncs.get(route).into_iter().flat_map(|sync| unkept(&homes, sync)));
     }
     if !plan.is_planned() {
         return conditions;
@@ -133,7 +133,7 @@ impl EarlierWaves {
                 command!("replisome group move {} --route {} --to {}", first, homes.name, request.to)
             )
         });
-        Self { commands: move_commands(moves, &request.to), note }
+        Self { commands: Command::move_groups(moves, &request.to), note }
     }
 }
 
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_cancel_stops_for_a_group_that_has_offsets_only_at_the_target() {
         let mut group = GroupStatus { has_other_commits: true, ..GroupStatus::new("g", Side::Source) };
-        group.standby_only.insert(Position::translated(70, 50).target);
+        group.standby_only.insert(Position::translated(70, 50).target, 50);
         let [condition] = <[Condition; 1]>::try_from(found("ba", "ab", group)).unwrap();
         assert!(condition.code == Code::RepeatedRecords && condition.is_on_route(&name("ba")));
         assert!(condition.remedy.contains("group move g --route ba --to a`"), "{condition:?}");

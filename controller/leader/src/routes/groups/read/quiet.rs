@@ -18,18 +18,18 @@ use kafka_core::client::offsets::GroupOffset;
 use logs::translation::group_offset::Request;
 
 /// By source partition.
-pub(super) type Reports = BTreeMap<TopicPartition, Report>;
+pub(crate) type Reports = BTreeMap<TopicPartition, Report>;
 
 /// What the current owner of a partition has reported.
 #[derive(Clone, Copy)]
-pub(super) struct Report {
+pub(crate) struct Report {
     pub epoch: Epoch,
     pub offset_syncs: OffsetSyncs,
 }
 
 /// The groups of one partition, with their offsets at home.
 #[derive(PartialEq, Eq, Default)]
-pub(super) struct Readers(Vec<(String, Side, i64)>);
+pub(crate) struct Readers(Vec<(String, Side, i64)>);
 
 impl Readers {
     /// By source partition.
@@ -43,7 +43,7 @@ impl Readers {
 }
 
 /// `commit` and `before` are those of the last sync.
-pub(super) fn is_quiet(commit: &GroupOffset, report: Report, before: Option<&Readers>, now: Option<&Readers>) -> bool {
+pub(crate) fn is_quiet(commit: &GroupOffset, report: Report, before: Option<&Readers>, now: Option<&Readers>) -> bool {
     let mut readers = now.iter().flat_map(|readers| &readers.0);
     if before != now || readers.any(|(_, home, offset)| *home == Side::Target || *offset > commit.next_offset.0) {
         return false;

@@ -18,15 +18,15 @@ use logs::translation::translate::Translator;
 use model::condition::{Code, Condition};
 use tracing::{info, warn};
 
-use super::memory::Offsets;
-use super::view::GroupsView;
 use crate::clusters::Cluster;
+use crate::routes::groups::memory::Offsets;
+use crate::routes::groups::view::GroupsView;
 
 /// About 15 MB. Short-lived groups would fill any list, so the oldest are dropped.
 const ORPHANED_OFFSETS_MAX: usize = 100_000;
 
 #[derive(Default)]
-pub(super) struct RecreatedTopics {
+pub(crate) struct RecreatedTopics {
     /// The offsets to which groups were moved. That happens once, so an operator can set a group back afterwards.
     moved_to: BTreeMap<TopicPartition, NextOffset>,
     /// The last commits for the groups that the source no longer has.

@@ -10,17 +10,15 @@ use common::command;
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
 use common::protection::Protection;
-use kafka_core::client::admin::{ClusterAdmin, GroupType};
-use kafka_core::error::Error;
 use model::condition::{Code, Condition};
 use model::name_matcher::{NameMatcher, pattern_of};
 use model::table::{RollingRole, Route, State, SwitchPlan};
 
-use super::homes::exclude_groups;
+use super::exclude_groups;
 use crate::base::lookup;
 use crate::clusters::probes::TIMEOUT;
 use crate::driver::scope::{CheckOutput, CheckScope, Purpose};
-use crate::routes::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
+use crate::routes::readers::{self, ReplicatorGroups};
 use crate::routes::topics::copied::is_comparable;
 
 const CODE: Code = Code::GroupsUnselected;
@@ -29,7 +27,11 @@ pub(crate) async fn check(scope: &CheckScope) -> CheckOutput {
     let whole = SwitchPlan::whole(scope.route.clone());
     let plan = match &scope.purpose {
         Purpose::Switch(plan) => plan,
-        Purpose::Status { .. } if !scope.settings.names_groups() => return Ok(vec![Condition::cleared(CODE)]),
+        Purpose::Status { .. }
+            if scope.settings.has_unnamed_groups() || scope.checker.handle.state().is_feed(&scope.route) =>
+        {
+            return Ok(vec![Condition::cleared(CODE)]);
+        }
         // An operator waits for the end of a failure.
         Purpose::Status { is_thorough } if is_comparable(scope) && (*is_thorough || scope.failed.contains(&CODE)) => {
             &whole
@@ -62,22 +64,22 @@ async fn find(scope: &CheckScope, plan: &SwitchPlan) -> CheckOutput {
         return Ok(Vec::new());
     }
     let matcher = NameMatcher::new(&filter)?;
-    let route_groups = handle.state().group_ids_around(settings);
-    // `import mm2` keeps the positions of MirrorMaker in such groups.
-    let import_prefixes = [&settings.source, &settings.target].map(|cluster| format!("mm2.{cluster}-"));
+    let replicators = ReplicatorGroups::around(&handle.state(), settings);
     let is_left_out = {
         let matcher = matcher.clone();
         move |group: &str| {
             matcher.selects(group) == Ok(false)
                 && (is_reverse || !matcher.excludes(group))
-                && !group.starts_with(ROUTE_GROUP_PREFIX)
-                && !route_groups.contains(group)
-                && !import_prefixes.iter().any(|prefix| group.starts_with(prefix))
+                && !replicators.contains(group)
         }
     };
     let read = |cluster, topics: BTreeSet<TopicName>| {
         let is_left_out = is_left_out.clone();
-        checker.probes.send(cluster, TIMEOUT, move |admin| readers(admin, &is_left_out, &topics))
+        checker.probes.send(cluster, TIMEOUT, move |admin| {
+            let readers =
+                readers::read(admin, &is_left_out)?.into_iter().filter(|(_, read)| !read.is_disjoint(&topics));
+            Ok(BTreeSet::from_iter(readers.map(|(group, _)| group)))
+        })
     };
     let at_target =
         async { if is_reverse { read(target, topics.values().cloned().collect()).await } else { Ok(BTreeSet::new()) } };
@@ -135,35 +137,4 @@ fn syncing_route<'a>(state: &State, route: &RouteName, mut topics: impl Iterator
         Some((forward, _)) if is_cancel => forward.clone(),
         _ => route.clone(),
     }
-}
-
-/// The wanted groups of applications that have offsets in these topics.
-fn readers(
-    admin: &dyn ClusterAdmin,
-    is_wanted: impl Fn(&str) -> bool,
-    topics: &BTreeSet<TopicName>,
-) -> Result<BTreeSet<String>, Error> {
-    let listed = admin.list_groups()?;
-    let names_of = |wanted: GroupType| {
-        let of_type = listed.iter().filter(|group| group.group_type == wanted && is_wanted(&group.name));
-        Vec::from_iter(BTreeSet::from_iter(of_type.map(|group| group.name.clone())))
-    };
-    let consumers = names_of(GroupType::Consumer);
-    let of_consumers = admin.offsets_of_groups(&consumers)?.into_iter().map(|found| {
-        found.map(|offsets| !is_of_replisome(&offsets) && offsets.iter().any(|(one, _)| topics.contains(&one.topic)))
-    });
-    let sharing = names_of(GroupType::Share);
-    let of_sharing = admin.start_offsets(&sharing)?.into_iter();
-    let of_sharing =
-        of_sharing.map(|found| found.map(|starts| starts.iter().any(|(one, _)| topics.contains(&one.topic))));
-    let mut readers = BTreeSet::new();
-    for (name, reads) in consumers.iter().zip(of_consumers).chain(sharing.iter().zip(of_sharing)) {
-        match reads {
-            Ok(true) => _ = readers.insert(name.clone()),
-            Err(error) if error.is_retryable() => return Err(error),
-            // With `Describe` on the cluster, a broker also lists the groups of other tenants.
-            _ => {}
-        }
-    }
-    Ok(readers)
 }

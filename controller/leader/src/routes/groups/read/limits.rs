@@ -1,9 +1,4 @@
-//! Computes the limits of one route in the target partitions that other routes write, too. A limit is the target offset
-//! up to which a group can advance without skipping an unread record of this route. The functions do blocking I/O.
-//!
-//! A *route* replicates topics from a source cluster to a target cluster. `GroupsView` is a snapshot of its settings. An
-//! *offset sync* pairs a source offset with its target offset and its *sequence*, the number of records copied before
-//! it.
+//! Computes the limits of one route in the target partitions that other routes write, too. Blocks.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +9,13 @@ use logs::translation::offset::{SourceOffset, TargetOffset};
 use logs::translation::pair::{Pair, SharedPartitions};
 use logs::translation::translate::{TranslationRequest, Translator};
 
-use super::offset_limits::Limit;
-use super::shared::Limits;
-use super::status::GroupStatus;
-use super::view::GroupsView;
 use crate::clusters::Cluster;
+use crate::routes::groups::shared::{Limit, Limits};
+use crate::routes::groups::status::GroupStatus;
+use crate::routes::groups::view::GroupsView;
 
 /// The shared partitions of a route whose offsets could be read, by source partition.
-pub(super) struct SharedLogs(BTreeMap<TopicPartition, SharedLog>);
+pub(crate) struct SharedLogs(BTreeMap<TopicPartition, SharedLog>);
 
 struct SharedLog {
     /// The request to translate the log start offset of the source.

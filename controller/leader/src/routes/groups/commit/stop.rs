@@ -1,5 +1,4 @@
-//! Confirms at the end of a sync that the groups which are to leave a cluster have stopped there. The functions do blocking
-//! I/O, with one round of requests for all groups.
+//! Confirms at the end of a sync that the groups which are to leave a cluster have stopped there. Blocks.
 //!
 //! ```text
 //!   members? ──> offsets of an unfinished transaction? ──> commits since the sync began?
@@ -15,13 +14,13 @@ use kafka_core::client::admin::{GroupOffsets, GroupType};
 use kafka_core::error::Error;
 use tracing::info;
 
-use super::move_requests::RouteMoves;
-use super::read::Group;
-use super::status::{GroupState, GroupStatus, Running};
-use super::view::GroupsView;
 use crate::clusters::Cluster;
+use crate::routes::groups::group::Group;
+use crate::routes::groups::moves::requests::RouteMoves;
+use crate::routes::groups::status::{GroupState, GroupStatus, Running};
+use crate::routes::groups::view::GroupsView;
 
-pub(super) struct StopCheck<'a> {
+pub(crate) struct StopCheck<'a> {
     pub view: &'a GroupsView,
     pub requested: &'a RouteMoves,
     pub cluster: &'a Cluster,

@@ -1,18 +1,18 @@
 //! Keeps the last translated offsets of groups in the table, for a failover without the source or this leader. Pure.
 //!
-//! Old offsets only make a group repeat more records after `take_back`, so progress is written within a budget of log
+//! Old offsets only make a group repeat more records after `hand_over`, so progress is written within a budget of log
 //! bytes. Whatever could make it skip records is written at once. Idle groups are not written.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::reason::Side;
-use kafka_core::client::admin::GroupType;
 use model::table::stored::Item;
 use model::table::{Route, SyncChange, Translations};
 use tokio::time::Instant;
 
-use super::status::{GroupStatus, Position, Standing, SyncResult};
+use crate::routes::groups::status::{GroupStatus, Position, Standing, SyncResult};
 
 /// The budget of all routes: a quarter of that for checkpoints.
 const BYTES_PER_SECOND: u32 = 5_000;
@@ -21,20 +21,15 @@ const COMMAND_BYTES: usize = 2_500;
 /// The shortest time between two writes of a route's progress.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
 
-pub(super) type ByGroup = BTreeMap<String, Translations>;
+pub(crate) type ByGroup = BTreeMap<String, Translations>;
 
 /// Those that this leader has read, after a further sync.
-pub(super) fn after_sync(route: &Route, before: &ByGroup, sync: &SyncResult) -> ByGroup {
+pub(crate) fn after_sync(route: &Route, before: &ByGroup, sync: &SyncResult) -> ByGroup {
     let mut after = if sync.is_complete() { ByGroup::new() } else { before.clone() };
     for group in sync.groups.iter() {
         let name = &group.name;
         let last = before.get(name).or(route.synced.translations.get(name));
-        // The target's own group with that name has never had an offset from the route.
-        let is_route_group = last.is_some()
-            || !route.settings.has_unnamed_groups()
-            || route.settings.options.rewind_groups
-            || route.synced.groups.contains(name) && !group.is_left_alone;
-        if !is_route_group || !is_translated(group) {
+        if !group.has_translations() {
             after.remove(name);
         } else if group.failure().is_none() && !group.positions.is_empty() {
             after.insert(name.clone(), translations_of(group, last));
@@ -45,13 +40,9 @@ pub(super) fn after_sync(route: &Route, before: &ByGroup, sync: &SyncResult) -> 
     after
 }
 
-/// In a shared topic, another route can rightly advance the group.
-fn is_translated(group: &GroupStatus) -> bool {
-    group.home == Side::Source && group.group_type == GroupType::Consumer && !group.is_shared()
-}
-
 fn translations_of(group: &GroupStatus, last: Option<&Translations>) -> Translations {
-    let is_in_use = group.has_other_commits || group.has_members_at(Side::Target);
+    let has_members = group.has_members_at(Side::Target);
+    let is_in_use = group.is_left_alone || group.has_other_commits || has_members;
     let mut translations = Translations { is_in_use, ..Translations::default() };
     for position @ Position { target, committed_at_target, next_at_target, .. } in &group.positions {
         let last = last.and_then(|last| last.offset(target));
@@ -65,12 +56,20 @@ fn translations_of(group: &GroupStatus, last: Option<&Translations>) -> Translat
         };
         translations.set(target, offset.unwrap_or(0));
     }
+    if is_in_use && !has_members {
+        let known = group.positions.iter().map(|one| (&one.target, one.committed_at_target.unwrap_or(0)));
+        for (partition, offset) in
+            known.chain(group.standby_only.iter().map(|(partition, offset)| (partition, *offset)))
+        {
+            translations.set_at_target(partition, offset);
+        }
+    }
     translations
 }
 
 /// When a route may write the progress of its groups.
 #[derive(Default)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     next_write: Option<Instant>,
 }
 
@@ -80,6 +79,7 @@ impl Pace {
         &mut self,
         stored: &ByGroup,
         sync: &SyncResult,
+        has_newest_format: bool,
         budget_until: &mut Option<Instant>,
         now: Instant,
     ) -> Vec<SyncChange> {
@@ -87,11 +87,23 @@ impl Pace {
         let mut changes = Vec::new();
         for (group, translations) in sync.translations.iter() {
             let stored = stored.get(group);
-            if stored != Some(translations) && (is_due || !stored.is_some_and(|it| is_progress(it, translations))) {
-                changes.push(SyncChange::SetTranslations { group: group.clone(), translations: translations.clone() });
+            let mut translations = Cow::Borrowed(translations);
+            if !has_newest_format && !translations.at_target.is_empty() {
+                translations.to_mut().at_target.clear();
+            }
+            // Only the last commit of a test must be stored at once.
+            let runs_at_target = || sync.group(group).is_some_and(|group| group.running.target.is_some());
+            let can_wait = |it: &Translations| {
+                is_progress(it, &translations) && (it.at_target == translations.at_target || runs_at_target())
+            };
+            if stored != Some(&translations) && (is_due || !stored.is_some_and(can_wait)) {
+                changes.push(SyncChange::SetTranslations {
+                    group: group.clone(),
+                    translations: translations.into_owned(),
+                });
             }
         }
-        let is_gone = |name: &&String| sync.group(name).map_or(sync.is_complete(), |group| !is_translated(group));
+        let is_gone = |name: &&String| sync.group(name).map_or(sync.is_complete(), |group| !group.has_translations());
         changes.extend(stored.keys().filter(is_gone).cloned().map(SyncChange::ForgetTranslations));
         if is_due && !changes.is_empty() {
             let bytes = COMMAND_BYTES + changes.iter().map(Item::stored_len).sum::<usize>();
@@ -130,7 +142,7 @@ mod tests {
         let mut pace = Pace::default();
         let mut writes = |read: ByGroup, now| {
             let sync = SyncResult { translations: read.into(), ..SyncResult::default() };
-            !pace.changes(&at(30, false), &sync, &mut None, now).is_empty()
+            !pace.changes(&at(30, false), &sync, true, &mut None, now).is_empty()
         };
         assert!(!writes(at(30, false), now), "an idle group");
         assert!(writes(at(40, false), now));

@@ -15,14 +15,14 @@ use common::ids::RouteName;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::moves::MoveOptions;
-use super::status::SyncResult;
+use super::MoveOptions;
+use crate::routes::groups::status::SyncResult;
 
 /// The error says why the groups of a route are not completely known.
 pub type MoveSyncs = BTreeMap<RouteName, Result<SyncResult, String>>;
 
 #[derive(Debug, Default)]
-pub(super) struct MoveRequests(Mutex<Vec<Weak<PendingMove>>>);
+pub(crate) struct MoveRequests(Mutex<Vec<Weak<PendingMove>>>);
 
 /// For one sync of each route. One call of a client can make several.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ pub struct PendingMove {
 
 /// What is requested of one sync.
 #[derive(Clone, Default)]
-pub(super) struct RouteMoves {
+pub(crate) struct RouteMoves {
     pub moves: BTreeMap<String, MoveOptions>,
     pub overwritten: BTreeSet<String>,
     /// The groups whose home may be about to change.
@@ -98,7 +98,7 @@ impl PendingMove {
         self.results.borrow().clone()
     }
 
-    pub(super) async fn all_synced(&self) {
+    pub(crate) async fn all_synced(&self) {
         let _ = self.results.subscribe().wait_for(|results| results.len() == self.request.routes.len()).await;
     }
 }
@@ -119,8 +119,8 @@ impl RouteMoves {
 mod tests {
     use common::reason::Side;
 
-    use super::super::status::GroupStatus;
     use super::*;
+    use crate::routes::groups::status::GroupStatus;
 
     #[test]
     fn a_group_is_left_alone_from_its_result_until_the_request_is_dropped() {

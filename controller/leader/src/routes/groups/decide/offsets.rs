@@ -1,10 +1,5 @@
-//! Decides which offsets of a group are committed or deleted at its *standby*: the cluster that is not its home. The
-//! states of groups, and the standings by which they move, follow from that decision. It does no I/O.
-//!
-//! A `Position` is the committed offset of a group in one partition at home, with its translation.
-//!
-//! `docs/design/groups.md` has the usual cases. An offset at the standby that is greater than the translation has these
-//! further ones:
+//! Compares the offset of each partition at the standby with its translation. `docs/design/groups.md` has the usual cases.
+//! An offset that is greater than the translation has these further ones:
 //!
 //! - If it is past the original of an unread late copy, it is set back, unless it is someone else's or is ahead of the
 //!   home's.
@@ -21,8 +16,9 @@ use common::offsets::NextOffset;
 use kafka_core::client::offsets::GroupOffset;
 use kafka_core::error::{Error, ErrorKind};
 
-use super::memory::{Author, Offsets, SyncedOffsets};
-use super::status::{GroupState, Position, Standing};
+use crate::routes::groups::group::{Lead, StandbyOffsets};
+use crate::routes::groups::memory::{Author, Offsets, SyncedOffsets};
+use crate::routes::groups::status::{GroupState, Position, Standing};
 
 /// With the offset appended, the metadata of a commit that skips purged records and has no other metadata. No later
 /// leader can translate that offset again, so only this tells it from the progress of a consumer at the standby.
@@ -31,19 +27,8 @@ const PURGE_NOTE: &str = "replisome: purged before ";
 /// that of an application of the standby.
 const SYNC_NOTE: &str = "replisome: synced to ";
 
-/// What the standby has returned for a group.
-#[derive(Default)]
-pub(super) struct StandbyOffsets {
-    /// In the partitions of its positions.
-    pub known: Offsets,
-    /// In partitions in which it has no offset at home.
-    pub extra: Offsets,
-    /// The partitions in which a share group may have any offset, with their high watermarks.
-    pub unknown: BTreeMap<TopicPartition, NextOffset>,
-}
-
 /// A group at its standby.
-pub(super) struct Standby<'a> {
+pub(crate) struct Standby<'a> {
     pub current: &'a StandbyOffsets,
     pub synced: &'a SyncedOffsets,
     /// For the doubted partitions, as far as their offsets have been translated back.
@@ -51,21 +36,8 @@ pub(super) struct Standby<'a> {
     pub has_members: bool,
 }
 
-/// Whether the offset at the standby, translated back, is beyond the one at home.
-///
-/// With two writers, a translation there and back can end before where it began. So the last commit at a former home can
-/// be greater than the translation, although the group has read all records before it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Lead {
-    No,
-    Yes,
-    Untranslatable,
-    /// The group has read on there between its last sync and a failover. That is no conflict.
-    BeforeFailover,
-}
-
 #[derive(Clone, Copy, Default)]
-pub(super) struct Rules {
+pub(crate) struct Rules {
     /// The offsets that may go back.
     pub rewinds: Commits,
     /// The offsets that are deleted if the home has none.
@@ -78,7 +50,7 @@ pub(super) struct Rules {
 
 /// A set of commits at the standby. Each includes the previous ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(super) enum Commits {
+pub(crate) enum Commits {
     #[default]
     None,
     /// See `Author::Known`.
@@ -89,7 +61,7 @@ pub(super) enum Commits {
 }
 
 #[derive(Default)]
-pub(super) struct CommitPlan {
+pub(crate) struct CommitPlan {
     pub commits: Offsets,
     pub deletions: Vec<TopicPartition>,
     /// The offsets that are right already.
@@ -123,7 +95,7 @@ enum Step {
     Withheld,
 }
 
-pub(super) fn plan(positions: &[Position], standby: &Standby<'_>, rules: Rules) -> CommitPlan {
+pub(crate) fn plan(positions: &[Position], standby: &Standby<'_>, rules: Rules) -> CommitPlan {
     let mut plan = CommitPlan::default();
     let mut rewinds = Offsets::new();
     for position in positions {
@@ -344,7 +316,7 @@ fn purge_note(offset: NextOffset) -> String {
 }
 
 /// Whether a route has committed this offset, as far as its metadata tells.
-pub(super) fn is_signed(offset: &GroupOffset) -> bool {
+pub(crate) fn is_signed(offset: &GroupOffset) -> bool {
     let number = [PURGE_NOTE, SYNC_NOTE].into_iter().find_map(|note| offset.metadata.strip_prefix(note));
     number.is_some_and(|number| number.parse() == Ok(offset.next_offset.0))
 }
@@ -354,5 +326,5 @@ fn without_note(metadata: &str) -> &str {
 }
 
 #[cfg(test)]
-#[path = "commits_test.rs"]
+#[path = "offsets_test.rs"]
 mod tests;

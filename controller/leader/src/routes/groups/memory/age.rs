@@ -5,7 +5,7 @@
 //! is exact to a sync or too great. It is unknown until the target reaches an offset that this leader has read.
 //!
 //! The oldest partition counts. The age grows while a group cannot be read, translated exactly or committed. A group
-//! has none if its home is the target, if it is `in-use` or `ahead`, or if it cannot be moved. The age leaves out what
+//! has none if its home is the target, if it runs there, or if it cannot be moved. The age leaves out what
 //! a group reads again because several routes write its partition, or because it is a share group.
 
 use std::collections::BTreeMap;
@@ -15,14 +15,14 @@ use common::ids::TopicPartition;
 use model::vec_map::VecMap;
 use tokio::time::Instant;
 
-use super::status::{GroupStatus, Position};
+use crate::routes::groups::status::{GroupStatus, Position};
 
 /// How many offsets of a group in one partition wait for the target.
 const SAMPLES_MAX: usize = 16;
 
 /// By home, group and partition at home.
 #[derive(Default)]
-pub(super) struct Ages(BySide<BTreeMap<String, VecMap<TopicPartition, History>>>);
+pub(crate) struct Ages(BySide<BTreeMap<String, VecMap<TopicPartition, History>>>);
 
 #[derive(Default)]
 struct History {
@@ -41,10 +41,12 @@ impl Ages {
             let mut histories = previous[group.home].remove(&group.name).unwrap_or_default();
             // A group without positions could not be read, and only gets older.
             if !group.positions.is_empty() {
+                let is_replaced = group.is_replaced_at_switch();
                 let mut earlier = std::mem::take(&mut histories);
                 histories.extend(group.positions.iter().map(|position| {
                     let mut history = earlier.get_mut(&position.source).map(std::mem::take).unwrap_or_default();
-                    history.update(position, read_at);
+                    let at_target = if is_replaced { position.next_at_target } else { position.committed_at_target };
+                    history.update(position, at_target, read_at);
                     (position.source.clone(), history)
                 }));
             }
@@ -59,9 +61,10 @@ impl Ages {
 }
 
 impl History {
-    fn update(&mut self, position: &Position, read_at: Instant) {
+    /// `at_target` is where the group would continue after a failover.
+    fn update(&mut self, position: &Position, at_target: Option<i64>, read_at: Instant) {
         self.add_sample(position.next_at_source, read_at);
-        let Some(at_target) = position.committed_at_target else { return };
+        let Some(at_target) = at_target else { return };
         if self.reached.is_some_and(|(_, offset)| at_target < offset) {
             self.reached = None;
         }
@@ -148,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_group_has_no_age_after_it_has_moved_or_was_set_back() {
-        for changed in [GroupStatus { state: GroupState::InUse, ..group(10, 10) }, group(10, 5)] {
+        let has_members = BySide { source: false, target: true };
+        for changed in [GroupStatus { state: GroupState::InUse, has_members, ..group(10, 10) }, group(10, 5)] {
             assert_eq!(ages([group(10, 10), changed]), [Some(0), None]);
         }
     }

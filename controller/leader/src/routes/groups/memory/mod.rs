@@ -3,12 +3,12 @@
 //! Kafka does not tell who has committed an offset. So the leader keeps the last offsets that were equivalent in both
 //! clusters, and a difference shows a commit by someone else. They outlast a `route update`, but no election.
 //!
-//! A new leader recognises the commits of Java and librdkafka consumers by their leader epoch. Flink and Kafka Streams
-//! 3 commit none, so it can advance their offsets at the standby. It copies no offsets until all brokers of the source
-//! have listed their groups.
-//!
 //! A group that skips purged records gets a note in its commit's metadata, unless it is a share group or has metadata
 //! of its own. Without that note, a second purge around an election makes it `in-use` until it commits at the source.
+
+mod activity;
+pub(crate) mod age;
+mod deletions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -22,8 +22,8 @@ use kafka_core::client::admin::GroupType;
 use kafka_core::client::offsets::GroupOffset;
 use model::vec_map::VecMap;
 
-use super::activity::{Activity, QUIET_MAX, QUIET_MIN};
-use super::deletions::Deletions;
+use self::activity::{Activity, QUIET_MAX, QUIET_MIN};
+use self::deletions::Deletions;
 use super::status::Position;
 
 /// Inspections are up to 15 s apart, and a topic of the target of a rolling switch needs one of each route.
@@ -31,11 +31,11 @@ const DISCOVERY_TIME: Duration = Duration::from_secs(45);
 
 /// Committed offsets of one cluster, by group.
 pub type OffsetsByGroup = BTreeMap<String, BTreeMap<TopicPartition, i64>>;
-pub(super) type Offsets = VecMap<TopicPartition, GroupOffset>;
+pub(crate) type Offsets = VecMap<TopicPartition, GroupOffset>;
 
 /// The groups of a route's last sync.
 #[derive(Debug, Default)]
-pub(super) struct Memory {
+pub(crate) struct Memory {
     pub groups: BTreeMap<String, GroupMemory>,
     pub has_synced: bool,
     /// What the groups had at the source when a planned switch made that their home, until the route has synced them.
@@ -43,16 +43,16 @@ pub(super) struct Memory {
 }
 
 #[derive(Debug)]
-pub(super) struct GroupMemory {
+pub(crate) struct GroupMemory {
     pub group_type: GroupType,
     home: Side,
-    /// Whether `GroupStatus::is_listed` was true in a sync since the group got this home.
-    pub was_listed: bool,
     pub synced: SyncedOffsets,
     /// A commit at the standby that has failed, and may have been applied.
     pub unconfirmed: Offsets,
     /// As of the last ListGroups response.
     pub has_members: BySide<bool>,
+    /// Whether a sync has found no members at the standby.
+    pub was_empty_at_standby: bool,
     /// Whether it has had members at the standby since the route last changed its offsets there.
     pub has_run_at_standby: bool,
     /// Whether it has committed at home since someone else began to use it at the standby.
@@ -75,14 +75,14 @@ pub(super) struct GroupMemory {
 
 /// The last offsets that were equivalent, by the names of the partitions in each cluster.
 #[derive(Debug, Default)]
-pub(super) struct SyncedOffsets {
+pub(crate) struct SyncedOffsets {
     pub at_home: Offsets,
     pub at_standby: Offsets,
 }
 
 /// Who has committed an offset at the standby.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Author {
+pub(crate) enum Author {
     /// The route, or the group itself while that cluster was its home.
     Known,
     Other,
@@ -122,10 +122,10 @@ impl GroupMemory {
         Self {
             group_type: GroupType::Consumer,
             home,
-            was_listed: false,
             synced: SyncedOffsets::default(),
             unconfirmed: Offsets::new(),
             has_members: BySide::default(),
+            was_empty_at_standby: false,
             has_run_at_standby: false,
             has_conflict: false,
             diverged_at: None,
@@ -164,6 +164,12 @@ impl GroupMemory {
         let is_unchanged = self.after_failover.get(&position.target) == Some(&current);
         let synced = self.synced.at_standby.get(&position.target).map(|offset| offset.next_offset.0);
         is_unchanged && current != synced && current.is_some_and(|current| current <= end)
+    }
+
+    /// Whether its members at the standby may be dead ones, whose sessions have begun again when the lost cluster returned.
+    pub fn has_members_from_before_failover(&self, positions: &[Position]) -> bool {
+        let is_unchanged = |one: &Position| self.after_failover.get(&one.target) == Some(&one.committed_at_target);
+        !self.was_empty_at_standby && !positions.is_empty() && positions.iter().all(is_unchanged)
     }
 
     /// Takes the offsets that the standby has now.

@@ -1,17 +1,21 @@
-//! What is wrong with the groups of a route, as of their last sync. Pure.
-//!
-//! A group's *standby* is the cluster that is not its home. Where each group needs its own decision, a remedy has the
-//! commands for the first one, and says so.
+//! What is wrong with the groups of a route as of their last sync, and what to do about it. Pure. Where each group needs
+//! its own decision, a remedy has the commands for the first one, and says so.
+
+pub(crate) mod at_switch;
+pub(crate) mod unselected;
 
 use common::command;
 use common::ids::RouteName;
+use common::plural::{counted, grouped};
 use common::reason::Side;
+use common::shell::Command;
 use kafka_core::error::Error;
 use model::condition::{Code, Condition, remedy_by_example};
-use model::table::{HomeCause, State};
+use model::name_matcher::pattern_of;
+use model::table::{HomeCause, Route, State};
 
-use crate::routes::groups::homes::{Homes, Syncs};
-use crate::routes::groups::{GroupState, GroupStatus, SyncResult};
+use super::homes::{Homes, Syncs};
+use super::status::{GroupState, GroupStatus, SyncResult};
 
 /// For `status`. A switch finds the same in the list of groups.
 pub fn sync_conditions(state: &State, syncs: &Syncs) -> Vec<Condition> {
@@ -36,7 +40,7 @@ pub fn error_condition(route: &RouteName, error: &Error) -> Condition {
 fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
     let mut conditions = Vec::from_iter(Side::BOTH.into_iter().flat_map(|home| diverged(homes, sync, home)));
     conditions.extend(Side::BOTH.into_iter().filter_map(|home| standby_only(homes, sync, home)));
-    conditions.extend(refused(homes, sync));
+    conditions.extend(unkept(homes, sync));
     let target = homes.cluster(Side::Target);
     let at_source = || sync.groups.iter().filter(|group| group.home == Side::Source);
 
@@ -50,9 +54,15 @@ fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
     // A group that runs at the target has read further than the source knows.
     let unread =
         at_source().filter(|group| group.state != GroupState::InUse && !group.is_left_alone && group.missing() > 0);
-    let details = |_: &GroupStatus| format!("for details: {}", command!("replisome group list --route {}", homes.name));
+    let unread = Vec::from_iter(unread);
+    let abandoned = unread.iter().filter(|group| !group.has_members_at(Side::Source)).map(|group| &group.name);
+    let abandoned = Vec::from_iter(abandoned);
+    let mut remedy = format!("for details: {}", command!("replisome group list --route {}", homes.name));
+    if !abandoned.is_empty() {
+        remedy += &format!("; if those without members are abandoned: {}", homes.exclude(abandoned));
+    }
     let detail = "the target lacks records that groups have not read";
-    conditions.extend(about(homes, Code::UnreadRecords, detail, unread, details));
+    conditions.extend(about(homes, Code::UnreadRecords, detail, unread, |_| remedy.clone()));
 
     let has_stayed = |group: &&GroupStatus| homes.route.groups_at_target.get(&group.name) == Some(&HomeCause::Stayed);
     let stayed = sync.groups.iter().filter(has_stayed).filter(|group| !group.has_diverged());
@@ -72,19 +82,26 @@ fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
     conditions
 }
 
-/// Also stops a planned switch.
-pub(super) fn refused(homes: &Homes<'_>, sync: &SyncResult) -> Option<Condition> {
-    let (error, groups) = sync.refused.as_ref()?;
-    let detail = format!("the route cannot keep consumer groups that may read its topics ({error})");
-    let remedy = format!(
-        "grant Describe on the groups at the source and Read at the target, or name those that matter with --groups; to \
-         keep none: {}",
-        command!("replisome route update {} --no-groups", homes.name)
-    );
-    Some(Condition::failed(Code::GroupsUnselected, detail, remedy).on_route(homes.name).about(groups))
+/// The groups that nobody has named, and that the route cannot keep. Also stops a planned switch.
+fn unkept(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
+    let update = || command!("replisome route update {}", homes.name);
+    let refused = sync.refused.as_ref().map(|(error, groups)| {
+        let detail = format!("the route cannot keep consumer groups that may read its topics ({error})");
+        let remedy = format!(
+            "grant Describe on the groups at the source and Read at the target, or name those that matter with --groups; \
+             to keep none: {}",
+            update().and("--no-groups")
+        );
+        Condition::failed(Code::GroupsUnselected, detail, remedy).on_route(homes.name).about(groups)
+    });
+    let groups = sync.groups.iter().chain(sync.unlisted.iter()).filter(|group| !group.unkept_topics.is_empty());
+    let detail = "groups read topics that other routes write too, where only named groups are kept";
+    let remedy =
+        format!("name them with --groups; if no application moves to the target: {}", update().and("--purpose feed"));
+    refused.into_iter().chain(about(homes, Code::GroupsUnselected, detail, groups, |_| remedy.clone())).collect()
 }
 
-pub(super) fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Option<Condition> {
+fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Option<Condition> {
     // They belong to the target's own applications.
     if home == Side::Source && homes.route.settings.has_unnamed_groups() {
         return None;
@@ -103,14 +120,16 @@ pub(super) fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> 
 /// A group that cannot change its home can only move by being started at the target. So that is no problem. Neither is
 /// one that reads the topics of both directions in both clusters.
 fn diverged(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Vec<Condition> {
-    let groups = sync.groups.iter().filter(|group| group.home == home && group.has_diverged());
+    let groups = sync.groups.iter().filter(|group| group.home == home);
     if home == Side::Source && homes.route.settings.has_unnamed_groups() {
+        let groups = groups.filter(|group| group.has_diverged() || group.skipped_at_standby > 0);
         let detail = "groups have members or offsets of their own at the target, which the route leaves alone";
         let remedy = |group: &GroupStatus| homes.remedy_if_diverged(group);
         return Vec::from_iter(about(homes, Code::GroupsInUse, detail, groups, remedy));
     }
-    let (movable, others): (Vec<_>, Vec<_>) =
-        groups.partition(|group| !group.lacks_offsets && homes.refusal(group).is_none());
+    let (movable, others): (Vec<_>, Vec<_>) = groups
+        .filter(|group| group.has_diverged())
+        .partition(|group| !group.lacks_offsets && homes.refusal(group).is_none());
     let standby = homes.cluster(home.other());
     let remedy = |group: &GroupStatus| homes.remedy_if_diverged(group);
     let detail = format!(
@@ -136,6 +155,69 @@ fn about<'g>(
     let is_for_all = others.iter().all(|other| remedy(other) == of_first);
     let remedy = if is_for_all { of_first } else { remedy_by_example(&first.name, &of_first) };
     Some(Condition::failed(code, detail, remedy).on_route(homes.name).about(groups.iter().map(|group| &group.name)))
+}
+
+impl Homes<'_> {
+    /// For a group whose standby has members, or offsets that do not follow its home.
+    pub fn remedy_if_diverged(&self, group: &GroupStatus) -> String {
+        let standby = self.cluster(group.home.other());
+        let mut repair = format!("to discard what it has at {standby}: {}", self.repair(group));
+        if self.route.settings.has_unnamed_groups() && (group.is_left_alone || group.skipped_at_standby > 0) {
+            repair += &format!("; if that is another application: {}", self.exclude([&group.name]));
+            if group.skipped_at_standby > 0 {
+                let skipped = counted(grouped(group.skipped_at_standby), "offset");
+                let reset = command!("kafka-consumer-groups --bootstrap-server TARGET --group {}", group.name);
+                let reset = reset.and("--reset-offsets --to-earliest --all-topics --execute");
+                repair +=
+                    &format!("; it has started after {skipped} that it has never read there; to read them: {reset}");
+            }
+        }
+        if self.refusal(group).is_some() {
+            return format!("if it belongs at {standby} now, leave its offsets there; {repair}");
+        }
+        let has_own_offsets = group.has_conflict || group.has_other_commits;
+        let command = self.move_away(group).with("--offsets-from", has_own_offsets.then_some(standby));
+        let choices = format!("if it belongs at {standby} now: {command}; {repair}");
+        let has_members = group.has_members_at(group.home) || group.has_members_at(group.home.other());
+        if group.state != GroupState::Ahead || group.has_conflict || has_members {
+            return choices;
+        }
+        let home = self.cluster(group.home);
+        let take_along = command!("replisome group move {} --route {} --to {}", group.name, self.name, home);
+        format!("{choices}; to continue at {home} with that progress: {take_along}")
+    }
+
+    pub fn remedy_if_held(&self, group: &GroupStatus) -> String {
+        let standby = self.cluster(group.home.other());
+        if group.is_shared() {
+            return format!("to skip those records, set its offsets at {standby} past them with Kafka's tools");
+        }
+        let skip = format!("to skip those records: {}", self.repair(group).and("--accept unread-records"));
+        if self.refusal(group).is_some() {
+            return skip;
+        }
+        format!("to read them, stop its consumers and move it: {}; {skip}", self.move_away(group))
+    }
+
+    pub fn move_away(&self, group: &GroupStatus) -> Command {
+        command!("replisome group move {} --route {} --to {}", group.name, self.name, self.cluster(group.home.other()))
+    }
+
+    /// It changes no home, so it works for each group.
+    fn repair(&self, group: &GroupStatus) -> Command {
+        let home = self.cluster(group.home);
+        command!("replisome group move {} --route {} --to {} --offsets-from {}", group.name, self.name, home, home)
+    }
+
+    pub fn exclude<'g>(&self, groups: impl IntoIterator<Item = &'g String>) -> Command {
+        exclude_groups(self.name, self.route, groups)
+    }
+}
+
+/// The command that adds these groups to the exclusions of a route.
+fn exclude_groups<'g>(name: &RouteName, route: &Route, groups: impl IntoIterator<Item = &'g String>) -> Command {
+    let present = route.settings.groups.iter().flat_map(|filter| filter.exclude.clone());
+    command!("replisome route update {}", name).with("--exclude-groups", present.chain([pattern_of(groups)]))
 }
 
 #[cfg(test)]

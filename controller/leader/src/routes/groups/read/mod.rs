@@ -1,31 +1,28 @@
-//! Finds the groups of a route, and reads their offsets in both clusters. The functions do blocking I/O.
-//!
-//! A group's *home* is the cluster where its consumers belong, and the other one is its *standby*.
+//! Finds the groups of a route, and reads their offsets in both clusters. Blocks.
+
+pub(crate) mod limits;
+pub(crate) mod positions;
+pub(crate) mod quiet;
+pub(crate) mod source_offsets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::time::{Duration, Instant};
 
 use common::by_side::BySide;
-use common::identity::CommittedOffset;
-use common::ids::{TopicName, TopicPartition};
+use common::ids::TopicName;
 use common::reason::Side;
 use kafka_core::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka_core::error::{Error, ErrorKind};
 use model::name_matcher::NameMatcher;
 
-use super::commits::{Lead, StandbyOffsets};
+use super::group::{Group, StandbyOffsets};
 use super::group_types::{self, CommittedOffsets};
-use super::memory::{GroupMemory, Memory, Offsets};
-use super::move_requests::RouteMoves;
-use super::status::{GroupState, GroupStatus, Position, RereadReason, Running};
-use super::unnamed::is_refusal;
+use super::memory::Memory;
+use super::status::GroupState;
 use super::view::GroupsView;
 use crate::clusters::Cluster;
-
-/// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could
-/// copy such offsets back, and so change the position of a route.
-pub const ROUTE_GROUP_PREFIX: &str = "replisome.";
+use crate::routes::readers::{ROUTE_GROUP_PREFIX, is_of_replisome};
 
 /// How long a route that nobody has given groups does not read those of other topics. A cluster can have thousands.
 const UNRELATED_INTERVAL: Duration = Duration::from_secs(20);
@@ -34,21 +31,8 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 /// A name that no ACL has.
 const ANY_GROUP: &str = "any-consumer-group";
 
-/// A group during one sync.
-pub(super) struct Group {
-    pub status: GroupStatus,
-    pub memory: GroupMemory,
-    /// Whether this route commits its offsets. If not, it only computes limits for another route that does.
-    pub is_synced_by_route: bool,
-    /// Whether the table must have it among the `unnamed` groups that the route follows.
-    pub is_followed: bool,
-    /// `None` unless both clusters have returned its offsets.
-    pub standby: Option<StandbyOffsets>,
-    pub leads: BTreeMap<TopicPartition, Lead>,
-}
-
 /// The ListGroups responses.
-pub(super) struct Lists<'a> {
+pub(crate) struct Lists<'a> {
     /// Sorted by name.
     groups: BySide<Result<&'a [ListedGroup], Error>>,
     /// For `unnamed` groups: why the source lists none.
@@ -56,7 +40,7 @@ pub(super) struct Lists<'a> {
 }
 
 #[derive(Default)]
-pub(super) struct GroupReader {
+pub(crate) struct GroupReader {
     /// The compiled group filters. They are kept so that each pattern is compiled only once.
     own_matcher: Option<NameMatcher>,
     other_matchers: Vec<NameMatcher>,
@@ -193,7 +177,6 @@ impl GroupReader {
         view: &GroupsView,
         clusters: BySide<&Cluster>,
         lists: &Lists<'_>,
-        requested: &RouteMoves,
         memory: &mut Memory,
         now: Instant,
     ) -> Result<Vec<Group>, Error> {
@@ -227,7 +210,6 @@ impl GroupReader {
             let Some(at_home) = responses[home].take() else { continue };
             let at_standby = responses[home.other()].take();
             let was_known = memory.groups.contains_key(name);
-            let is_new = memory.has_synced && memory.groups.get(name).is_none_or(|known| !known.was_listed);
             // The route may lack the permission to look for a group that only the target has.
             let is_expected = was_known || home == Side::Target || lists.get(home, name).is_some();
             let is_ours = |response: &Response| response.as_ref().is_ok_and(|found| is_of_replisome(&found.offsets));
@@ -235,32 +217,26 @@ impl GroupReader {
                 continue;
             }
             let mut group = Group::new(name, group_type, home, memory.take(name, home, now));
-            group.set_members(lists);
+            let listed = BySide::from_fn(|side| lists.get(side, name));
+            for side in Side::BOTH.into_iter().filter(|side| lists.error(*side).is_none()) {
+                group.set_members(side, listed[side]);
+            }
             match at_home {
                 Ok(at_home) => {
-                    group.set_home_offsets(view, &at_home);
-                    // Without its positions, a move with `--offsets-from` the source would delete the offsets at the target.
-                    let request = requested.moves.get(name).filter(|request| !request.is_dry_run);
-                    let takes_offsets_from_home =
-                        request.is_some_and(|request| request.takes_offsets_from(view.cluster(home)));
-                    if is_new
-                        && !takes_offsets_from_home
-                        && group.has_only_offsets_of_reverse_route(view, lists, at_standby.as_ref())
-                    {
-                        group.status.positions.clear();
-                    }
+                    let is_named = self.other_matchers.iter().any(|matcher| matcher.selects(name) == Ok(true));
+                    group.set_home_offsets(view, &at_home, is_named);
                     if home == Side::Source {
                         memory.restore_from_switch(name, &group.status.positions, &mut group.memory.synced);
                     }
                     if let Some(response) = at_standby.filter(|found| found.is_ok() || group.status.is_listed()) {
-                        group.set_standby_offsets(view, clusters[home.other()], response);
+                        read_standby(view, clusters[home.other()], &mut group, response);
                     }
-                    group.watch_consumers(lists, now);
+                    group.watch_consumers(listed, now);
                 }
                 Err(error) => group.status.state = GroupState::Failing(error),
             }
-            group.memory.was_listed |= group.status.is_listed();
-            if group.status.is_listed() || !group.status.standby_only.is_empty() {
+            let status = &group.status;
+            if status.is_listed() || !status.standby_only.is_empty() || !status.unkept_topics.is_empty() {
                 self.apply_own_filter(&mut group);
                 groups.push(group);
             } else if was_known {
@@ -304,13 +280,9 @@ impl GroupReader {
         types.extend(memory.groups.iter().map(|(name, group)| (name, &group.group_type)));
         types.extend(listed(Side::Source).map(|group| (&group.name, &group.group_type)));
         types.extend(view.groups_at_target.keys().map(|name| (name, &consumer)));
-        // `import mm2` keeps the positions of MirrorMaker in such groups.
-        let import_prefixes = Side::BOTH.map(|side| format!("mm2.{}-", view.cluster(side)));
         types.retain(|name, _| {
-            !name.starts_with(ROUTE_GROUP_PREFIX)
-                && !unrelated.contains(*name)
-                && !view.group_ids.contains(*name)
-                && !import_prefixes.iter().any(|prefix| name.starts_with(prefix))
+            !unrelated.contains(*name)
+                && !view.replicators.contains(name)
                 && self.own_matcher.iter().chain(&self.other_matchers).any(|matcher| matcher.selects(name) != Ok(false))
         });
         Ok(types.into_iter().map(|(name, group_type)| (name.clone(), group_type.clone())).collect())
@@ -345,7 +317,7 @@ impl GroupReader {
 }
 
 /// Reads the offsets of groups with the same standby again, without the responses that routes share.
-pub(super) fn reread_standby(
+pub(crate) fn reread_standby(
     view: &GroupsView,
     cluster: &Cluster,
     side: Side,
@@ -355,7 +327,7 @@ pub(super) fn reread_standby(
     let names = Vec::from_iter(groups.iter().map(|group| (&group.status.name, &group.status.group_type)));
     let responses = read_with_ends(&cluster, side, &names)?;
     for (group, response) in groups.into_iter().zip(responses) {
-        group.set_standby_offsets(view, &cluster, response);
+        read_standby(view, &cluster, group, response);
     }
     Ok(())
 }
@@ -370,184 +342,25 @@ fn read_with_ends(cluster: &Cluster, side: Side, groups: &[(&String, &GroupType)
     Ok(responses)
 }
 
-impl Group {
-    fn new(name: &str, group_type: &GroupType, home: Side, mut memory: GroupMemory) -> Self {
-        memory.group_type = group_type.clone();
-        let status = GroupStatus { group_type: group_type.clone(), ..GroupStatus::new(name, home) };
-        Self { status, memory, is_synced_by_route: true, is_followed: false, standby: None, leads: BTreeMap::new() }
-    }
-
-    pub fn standby_side(&self) -> Side {
-        self.status.home.other()
-    }
-
-    fn set_members(&mut self, lists: &Lists<'_>) {
-        for side in Side::BOTH.into_iter().filter(|side| lists.error(*side).is_none()) {
-            let listed = lists.get(side, &self.status.name);
-            self.memory.has_members[side] =
-                listed.is_some_and(|listed| listed.has_members && listed.group_type == self.status.group_type);
-        }
-        self.status.has_members = self.memory.has_members;
-        self.memory.has_run_at_standby |= self.status.has_members_at(self.standby_side());
-    }
-
-    fn watch_consumers(&mut self, lists: &Lists<'_>, now: Instant) {
-        let Self { status, memory, standby, .. } = self;
-        let home = status.home;
-        let at_home = status.positions.iter().map(|position| position.next_at_source);
-        memory.activity[home].update(at_home, status.has_members_at(home), now);
-        if let Some(standby) = standby {
-            let offsets = standby.known.values().chain(standby.extra.values()).map(|offset| offset.next_offset.0);
-            memory.activity[home.other()].update(offsets, status.has_members_at(home.other()), now);
-        }
-        let is_simple = BySide::from_fn(|side| lists.get(side, &status.name).is_some_and(|listed| listed.is_simple));
-        for side in Side::BOTH {
-            let members = status.has_members_at(side).then(|| Running::Members(Vec::new()));
-            status.running[side] = members.or_else(|| memory.activity[side].running(is_simple[side], now));
-        }
-        status.new_topics = memory.watch_uncopied(&status.uncopied_topics, now);
-        status.is_simple = is_simple[home];
-        status.last_commit_age = memory.activity[home].last_commit_age(now);
-    }
-
-    fn set_home_offsets(&mut self, view: &GroupsView, committed: &CommittedOffsets) {
-        let Self { status, memory, .. } = self;
-        let home = status.home;
-        for (partition, offset) in committed.offsets.iter() {
-            // A target topic can have more partitions than its source.
-            if home == Side::Target && view.is_beyond_copy(partition) {
-                let is_rolling = view.is_rolling_topic(home, &partition.topic);
-                status.awaits_partitions |= is_rolling;
-                if is_rolling || offset.next_offset.0 > 0 {
-                    status.beyond_copy.insert(partition.clone());
-                }
-                continue;
-            }
-            let Some(target) = view.counterpart(home, partition) else {
-                // A consumer with a wildcard also reads the topics of a drill.
-                if common::ids::drill_in(partition.topic.as_str()).is_none() {
-                    status.uncopied_topics.insert(partition.topic.clone());
-                }
-                continue;
-            };
-            status.positions.push(Position {
-                reread_reason: committed.inexact.contains(partition).then_some(RereadReason::StartOffset),
-                is_assumed: committed.assumed.contains(partition),
-                is_shared: home == Side::Source && view.is_shared(&target),
-                metadata: offset.metadata.clone(),
-                ..Position::new(partition.clone(), target, offset.next_offset.0)
-            });
-        }
-        status.positions.sort_by(|one, other| one.source.cmp(&other.source));
-        status.positions.shrink_to_fit();
-        // A group that nobody has named belongs to a route only by its topics.
-        let is_of_route = !view.has_unnamed_groups || !status.positions.is_empty();
-        status.lacks_offsets =
-            is_of_route && home == Side::Source && view.lacks_offsets(&status.name, &status.uncopied_topics);
-        if status.lacks_offsets {
-            status.state = GroupState::Incomplete;
-        }
-        // Another route syncs a switched topic, until it is switched back.
-        memory.synced.at_home.retain(|partition, _| view.has_topic(home, &partition.topic));
-        memory.synced.at_standby.retain(|partition, _| view.has_topic(home.other(), &partition.topic));
-    }
-
-    /// Until a topic of the target joins a rolling switch, the reverse route syncs its groups to the source. Those
-    /// commits do not make the source the home of a group that has only ever had members at the target. A group that
-    /// this route has moved to the source looks the same, so ask only about one that is new to the route.
-    fn has_only_offsets_of_reverse_route(
-        &self,
-        view: &GroupsView,
-        lists: &Lists<'_>,
-        at_standby: Option<&Response>,
-    ) -> bool {
-        let status = &self.status;
-        let Some(Ok(at_standby)) = at_standby else { return false };
-        let committed = BTreeSet::from_iter(at_standby.offsets.iter().map(|(partition, _)| partition));
-        let is_from_target = |position: &Position| {
-            view.has_joined_from_target(&position.source.topic) && committed.contains(&position.target)
-        };
-        let is_simple = |side: Side| lists.get(side, &status.name).map(|listed| listed.is_simple);
-        status.home == Side::Source
-            && !view.moved_to_source.contains(&status.name)
-            && status.positions.iter().all(is_from_target)
-            && is_simple(Side::Source) == Some(true)
-            && is_simple(Side::Target) == Some(false)
-    }
-
-    fn set_standby_offsets(&mut self, view: &GroupsView, cluster: &Cluster, response: Response) {
-        let side = self.standby_side();
-        let topics = response.iter().flat_map(|all| all.offsets.iter()).map(|(partition, _)| &partition.topic);
-        self.status.uncopied_at_standby = topics.filter(|topic| !view.has_topic(side, topic)).cloned().collect();
-        let offsets = match response.and_then(|all| self.standby_offsets(view, cluster, &all)) {
-            Ok(offsets) => offsets,
-            Err(error) => {
-                self.standby = None;
-                self.status.state.escalate(GroupState::Failing(error));
-                return;
-            }
-        };
-        for position in &mut self.status.positions {
-            let committed = offsets.known.get(&position.target).map(|offset| offset.next_offset.0);
-            if position.committed_at_target != committed {
-                self.leads.remove(&position.target);
-            }
-            position.committed_at_target = committed;
-        }
-        self.status.standby_only = offsets.extra.keys().cloned().collect();
-        self.memory.on_standby_offsets(&offsets.known);
-        if self.status.home == Side::Source {
-            self.detect_consumer_commits(view, &offsets.known);
-        }
-        self.standby = Some(offsets);
-    }
-
-    /// With two writers, the group's last commit at a former home is among the copies, too.
-    fn detect_consumer_commits(&mut self, view: &GroupsView, at_target: &Offsets) {
-        for Position { source, target, .. } in self.status.positions.iter().filter(|position| !position.is_shared) {
-            let topic = view.flows.topic(source);
-            let has_rolled = topic.is_two_way || !topic.own.copied_back.is_empty();
-            if !has_rolled
-                && let Some(current) = at_target.get(target)
-                && let Some(&first_copy) = topic.own.first_copies_since_switch.get(&source.partition)
-            {
-                self.memory.synced.detect_consumer_commit(target, current, first_copy.get());
-            }
-        }
-    }
-
-    fn standby_offsets(
-        &self,
-        view: &GroupsView,
-        cluster: &Cluster,
-        all: &CommittedOffsets,
-    ) -> Result<StandbyOffsets, Error> {
-        let targets = BTreeSet::from_iter(self.status.positions.iter().map(|position| &position.target));
-        let can_have_extra = self.status.group_type == GroupType::Consumer;
-        let (known, others): (Vec<_>, Vec<_>) =
-            all.offsets.iter().partition(|(partition, _)| targets.contains(partition));
-        let extra =
-            others.into_iter().filter(|(partition, _)| can_have_extra && view.is_plain(self.standby_side(), partition));
-        let mut offsets = StandbyOffsets {
-            known: known.into_iter().cloned().collect(),
-            extra: extra.cloned().collect(),
-            unknown: BTreeMap::new(),
-        };
-        let unknown = Vec::from_iter(all.unknown.iter().filter(|partition| targets.contains(*partition)).cloned());
+fn read_standby(view: &GroupsView, cluster: &Cluster, group: &mut Group, response: Response) {
+    let offsets = response.and_then(|all| {
+        let mut offsets: StandbyOffsets = group.select_standby_offsets(view, &all.offsets);
+        let targets = group.status.positions.iter().map(|position| &position.target);
+        let unknown = Vec::from_iter(targets.filter(|partition| all.unknown.contains(*partition)).cloned());
         for (partition, end) in unknown.iter().zip(cluster.ends(&unknown)?) {
             offsets.unknown.insert(partition.clone(), end?);
         }
         Ok(offsets)
-    }
+    });
+    group.set_standby_offsets(view, offsets);
 }
 
 fn reads_topic(view: &GroupsView, offsets: &GroupOffsets) -> bool {
     offsets.iter().any(|(partition, _)| view.has_topic(Side::Source, &partition.topic))
 }
 
-/// An owner in the metadata shows that Replisome commits its own progress in this group, as `replisome mirror` does.
-pub fn is_of_replisome(offsets: &GroupOffsets) -> bool {
-    offsets.iter().any(|(_, offset)| {
-        CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).owner().is_some()
-    })
+/// Whether the account or the cluster does not allow it. That is no failure for groups that nobody has named.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    use ErrorKind::{ClusterDenied, GroupDenied, TopicDenied, Unsupported};
+    matches!(error.kind, GroupDenied | TopicDenied | ClusterDenied | Unsupported)
 }

@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use super::status::Running;
+use crate::routes::groups::status::Running;
 
 /// How long a group must not commit before it counts as stopped: at least one sync, and at most a little more than the
 /// default of `auto.commit.interval.ms`. Only commits at regular intervals make that longer.
-pub(super) const QUIET_MIN: Duration = Duration::from_secs(2);
-pub(super) const QUIET_MAX: Duration = Duration::from_millis(5_500);
+pub(crate) const QUIET_MIN: Duration = Duration::from_secs(2);
+pub(crate) const QUIET_MAX: Duration = Duration::from_millis(5_500);
 /// Two commits that are further apart are no sign of a running consumer, unless that gap recurs.
 const SINGLE_GAP_MAX: Duration = Duration::from_secs(10);
 /// Longer intervals are those of scheduled jobs, and not of checkpoints.
@@ -24,7 +24,7 @@ const GAP_JITTER: Duration = Duration::from_millis(2_500);
 const REJOIN_TIME: Duration = Duration::from_secs(7);
 
 #[derive(Debug)]
-pub(super) struct Activity {
+pub(crate) struct Activity {
     /// The sum of the offsets at the last sync. `None` if a change would not be the commit of such a consumer.
     last_sum: Option<i64>,
     committed_at: Option<Instant>,

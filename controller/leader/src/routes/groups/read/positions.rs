@@ -15,16 +15,15 @@ use logs::translation::offset::{HomeOffset, OtherOffset};
 use logs::translation::pair::Outcome;
 use model::table::Risk;
 
-use super::commits::Lead;
-use super::memory::Author;
-use super::move_requests::RouteMoves;
-use super::moves::MoveOptions;
-use super::read::Group;
-use super::status::{GroupState, Position, RereadReason};
-use super::view::GroupsView;
 use crate::clusters::Cluster;
+use crate::routes::groups::group::{Group, Lead};
+use crate::routes::groups::memory::Author;
+use crate::routes::groups::moves::MoveOptions;
+use crate::routes::groups::moves::requests::RouteMoves;
+use crate::routes::groups::status::{GroupState, Position, RereadReason};
+use crate::routes::groups::view::GroupsView;
 
-pub(super) struct Requests {
+pub(crate) struct Requests {
     pub all: Vec<Request>,
     /// The indexes of the group and of the position, for each request. An offset that is taken along has no position.
     owners: Vec<(usize, Option<usize>)>,

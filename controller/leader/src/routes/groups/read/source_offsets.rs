@@ -13,10 +13,10 @@ use kafka_core::error::{Error, ErrorKind};
 use logs::translation::group_offset::Request;
 
 use super::quiet::{Readers, Report, Reports, is_quiet};
-use super::view::GroupsView;
 use crate::base::context::Context;
 use crate::clusters::Cluster;
 use crate::observed::Observations;
+use crate::routes::groups::view::GroupsView;
 
 /// Smaller routes read everything, in requests that they share.
 const PARTITIONS_MIN: u32 = 100;
@@ -24,7 +24,7 @@ const PARTITIONS_MIN: u32 = 100;
 const FULL_READ_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
-pub(super) struct SourceOffsets(Option<Known>);
+pub(crate) struct SourceOffsets(Option<Known>);
 
 /// What the last sync has used.
 struct Known {
@@ -118,12 +118,12 @@ impl Known {
     }
 }
 
-pub(super) fn is_large(view: &GroupsView) -> bool {
+pub(crate) fn is_large(view: &GroupsView) -> bool {
     view.partition_count() >= PARTITIONS_MIN
 }
 
 /// The reports of those owners that are connected, copy their partitions, and reach the source.
-pub(super) fn reports(context: &Context, observations: &Observations, route: &RouteName) -> Reports {
+pub(crate) fn reports(context: &Context, observations: &Observations, route: &RouteName) -> Reports {
     let missing = context.missing();
     let state = context.log.read();
     let reports = state.partitions_of_route(route).filter_map(|(id, row)| {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicName;
 
-use super::status::GroupStatus;
+use crate::routes::groups::status::GroupStatus;
 
 /// An offset that has changed within this time cannot have expired.
 const RECENT: Duration = Duration::from_secs(3_600);
@@ -25,7 +25,7 @@ const DELAY: Duration = Duration::from_secs(3);
 const BACKOFF: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
-pub(super) struct Deletions {
+pub(crate) struct Deletions {
     state: State,
     /// When an offset last changed in each topic, by its name at the standby.
     changed_at: BTreeMap<TopicName, Instant>,
@@ -59,7 +59,7 @@ impl Deletions {
             return self.used_at.is_some_and(|at| now < at + RECENT);
         }
         let left = BTreeSet::from_iter(group.positions.iter().map(|position| &position.target.topic));
-        let mut vanished = group.standby_only.iter().map(|partition| &partition.topic);
+        let mut vanished = group.standby_only.keys().map(|partition| &partition.topic);
         vanished.all(|topic| !left.contains(topic) && self.changed_at.contains_key(topic))
     }
 
@@ -91,8 +91,8 @@ mod tests {
     use common::ids::{Partition, TopicPartition};
     use common::reason::Side;
 
-    use super::super::status::Position;
     use super::*;
+    use crate::routes::groups::status::Position;
 
     /// It had two offsets in each of the topics `busy` and `quiet`.
     fn lacking(vanished: &[usize]) -> GroupStatus {
@@ -100,7 +100,7 @@ mod tests {
         for (index, topic) in ["busy", "busy", "quiet", "quiet"].into_iter().enumerate() {
             let partition = TopicPartition::new(topic.parse().unwrap(), Partition(index as u32));
             if vanished.contains(&index) {
-                group.standby_only.insert(partition);
+                group.standby_only.insert(partition, 1);
             } else {
                 group.positions.push(Position::new(partition.clone(), partition, 1));
             }
