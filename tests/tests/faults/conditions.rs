@@ -90,7 +90,7 @@ fn a_new_leader_without_the_source_knows_that_the_target_keeps_less() {
     assert!(notes.contains("(target-wider)"), "{notes}");
 
     let has_loss = || {
-        let tried = fleet.json(&["route", "switch", topic, "--now", "--dry-run"]);
+        let tried = fleet.cli(&["route", "switch", topic, "--now", "--dry-run", "-o", "json"]).json();
         tried["checks"].as_array().expect("the checks").iter().any(|check| check["code"] == "target-keeps-less")
     };
     assert!(has_loss());

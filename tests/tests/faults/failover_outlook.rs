@@ -139,22 +139,20 @@ fn a_standby_without_users_and_acls_is_not_ready_in_each_view_and_other_routes_c
     };
     grant(&source);
     let fleet = Fleet::start(1, 1);
-    for (route, flags) in
-        [(NAME, &["--groups", NAME][..]), ("ready-renamed", &["--rename", "west.{topic}"]), ("ready-feed", &[])]
-    {
+    for (route, flags) in [
+        (NAME, &["--groups", NAME][..]),
+        ("ready-renamed", &["--rename", "west.{topic}"]),
+        ("ready-feed", &["--purpose", "feed"]),
+    ] {
         source.create_topic(route, 1, &[]);
         fill(west.bootstrap(), route, 1, 10, 0);
         Admin::new(west.bootstrap()).commit(route, route, 0, 5, "");
         fleet.add_route(route, west, east, &[&["--include", route, "--acls", "off"], flags].concat());
     }
-    fleet.ok(&["route", "wait", "ready-feed"]);
-    Admin::new(east.bootstrap()).commit("analytics", "ready-feed", 0, 5, "");
 
     let codes = ["acls-missing", "users-missing"];
     wait_for_readiness(&fleet, NAME, "not-ready", &codes);
-    wait::until_true("the reader shows the purpose", TIMEOUT, || {
-        row(&fleet, "ready-feed")["readiness"]["standby"] == false
-    });
+    assert_eq!(row(&fleet, "ready-feed")["readiness"]["standby"], false);
     let status = fleet.ok(&["status"]).stdout;
     let line = status.lines().nth(1).expect("a second line");
     assert!(line.starts_with("not ready: failover of route ready-pay (acls-missing, users-missing); RPO"), "{status}");
@@ -165,7 +163,7 @@ fn a_standby_without_users_and_acls_is_not_ready_in_each_view_and_other_routes_c
     });
     let page = Console::start(&fleet, &[]).get("");
     assert!(page.find("not ready").expect("the verdict") < page.find(r#"id="problems""#).expect("the problems"));
-    let dry_run = || fleet.ok(&["route", "failover", NAME, "--dry-run"]).stdout;
+    let dry_run = || fleet.cli(&["route", "failover", NAME, "--dry-run"]).stdout;
     assert!(dry_run().starts_with("not ready (acls-missing, users-missing): nothing stops the failover"));
 
     // A dry run renews the results, in both directions.

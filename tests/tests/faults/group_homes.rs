@@ -4,6 +4,7 @@
 
 mod exact;
 mod failovers;
+mod other_commits;
 mod standby;
 mod stops;
 mod unnamed;

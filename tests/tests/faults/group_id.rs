@@ -36,6 +36,10 @@ fn an_account_with_one_group_id_copies() {
     )));
     fleet.ok(&["cluster", "add", "east", "--bootstrap", east.bootstrap()]);
     let add = |flags: &str| fleet.cli(&words(&format!("route add r {CLUSTERS} --include {topic} {flags}")));
+    let plan = fleet.cli(&words(&format!("route plan r {CLUSTERS} --include {topic}")));
+    [plan, add("")].iter().for_each(|output| output.expect_anywhere(0, &["its own consumer group", "--group-id ID"]));
+    wait::until_true("status has the remedy", TIMEOUT, || fleet.cli(&["status"]).contains("--group-id ID"));
+    fleet.ok(&["route", "remove", "r"]);
     add("--group-id granted-24").expect(4, &["--group-id granted-24", "denies"]);
     add("--group-id granted-42").expect(0, &[]);
     fleet.settle("r");

@@ -31,7 +31,7 @@ fn offsets_at_east<const N: usize>(sites: &Sites, groups: [&str; N], topic: &str
 }
 
 #[scenario]
-fn a_failover_takes_back_a_drill_after_an_election_and_spares_other_groups() {
+fn a_failover_takes_back_tests_after_an_election_and_spares_groups_that_may_have_moved() {
     let mut sites = Sites::start();
     let topic = "drilled-orders";
     let groups @ [tested, unseen, own, moved, running] =
@@ -52,20 +52,25 @@ fn a_failover_takes_back_a_drill_after_an_election_and_spares_other_groups() {
     let member = sites.start_member(East, running, topic);
     sites.wait_for_offset(East, running, topic, Some(100));
     sites.fleet.settle("r");
-    sites.expect("route failover --from west --to east --dry-run --all", 0, &["is set back"]);
+    sites.expect(
+        "route failover --from west --to east --dry-run --all",
+        4,
+        &["the switch replaces", "stop them first"],
+    );
 
     sites.proxy(West).set_down(true);
     sites.kill_leader();
+    // Nothing tells this from an application that has started during the outage.
     drill(&sites, unseen, topic);
     sites.expect(
         "route failover --from west --to east",
         0,
-        &["so they are set back", "have members", "to offset 20 of drilled-orders/0"],
+        &["so they are set to their last translated offsets", "have members", "to offset 20 of drilled-orders/0"],
     );
     // The table gets mere progress only every few seconds.
     let [at_tested, others @ ..] = offsets_at_east(&sites, groups, topic);
     assert!([20, 30].contains(&at_tested), "{at_tested}");
-    assert_eq!(others, [20, 80, 90, 100]);
+    assert_eq!(others, [100, 20, 90, 100]);
     member.stop();
 
     // Its applications run now, so a repeated command changes nothing.
@@ -96,7 +101,7 @@ fn a_backup_from_before_a_drill_takes_it_back_and_keeps_the_later_commits_of_the
     controller.wipe();
     run_cli(&["controller", "restore", "--config", &controller.config(), &backup], &[]).expect(0, &[]);
     sites.fleet.start_controllers();
-    sites.expect("route failover --from west --to east", 0, &["so they are set back"]);
+    sites.expect("route failover --from west --to east", 0, &["so they are set to their last translated offsets"]);
     assert_eq!(offsets_at_east(&sites, groups, topic), [30, 50]);
 }
 

@@ -41,24 +41,25 @@ fn groups_that_would_skip_records_stop_a_switch_until_that_is_accepted() {
     assert_eq!(there.committed(exact, topic)[&0], Committed { offset: 60, metadata: "stream time 7".to_owned() });
 
     let tried = fleet.cli(&["route", "switch", "checked", "--dry-run", "--all"]);
-    tried.expect(4, &["add --accept copies-deleted,groups-ahead,unread-records", "nothing was changed"]);
+    tried.expect(4, &["add --accept copies-deleted,unread-records", "nothing was changed"]);
     eprintln!("{}{}", tried.stdout, tried.stderr);
     for line in [
         "checked-early: 70 unread records are not at cluster east",
         "checked-deleted: 7 unread records are not at cluster east",
-        "checked-ahead: ahead at cluster east, and skips 40 records unless it has read that far there",
+        "checked-ahead: has offsets of its own at cluster east, which the switch replaces",
         "checked-exact: synced",
         "checked-orders: cluster east has deleted 20 records that cluster west still has",
     ] {
         assert!(tried.stdout.contains(line), "{tried}");
     }
-    let refused = fleet.cli(&["route", "switch", "checked", "--accept", "lost-records,unread-records"]);
-    refused.expect(4, &["checked-ahead", "add --accept groups-ahead\n"]);
+    let refused = fleet.cli(&["route", "switch", "checked", "--accept", "lost-records"]);
+    refused.expect(4, &["checked-early", "add --accept unread-records\n"]);
     assert_eq!(fleet.json(&["route", "describe", "checked"])["state"], "running");
 
     let switched = fleet.json(&["route", "switch", "checked", "--accept", "groups-ahead,lost-records,unread-records"]);
     let checks = switched["checks"].as_array().expect("a list");
     assert_eq!(checks.iter().filter(|check| check["result"] == "accepted").count(), 4, "{switched:#}");
+    assert_eq!(there.committed(ahead, topic)[&0].offset, 90, "its risk was accepted");
     there.commit(exact, topic, 0, 70, "stream time 8");
     let back = Committed { offset: 170, metadata: "stream time 8".to_owned() };
     wait::until_true("offset and metadata have come back", TIMEOUT, || here.committed(exact, topic)[&0] == back);

@@ -100,7 +100,8 @@ fn no_source_of_an_aggregate_gets_the_records_of_another_without_consent() {
     sites.copy("bc", "regions-.*");
     let expected = json!([{"route": "ac", "relation": "writes-target", "topics": ["regions-all"]}]);
     assert_eq!(sites.0.json(&["route", "describe", "bc"])["neighbours"], expected);
-    for flags in ["bc", "bc --dry-run", "bc --topic regions-all", "--from b --to c"] {
+    sites.run("route switch --from b --to c").expect(3, &["route bc is a feed"]);
+    for flags in ["bc", "bc --dry-run", "bc --topic regions-all"] {
         sites
             .run(&format!("route switch {flags}"))
             .expect_anywhere(4, &["shared with route ac", "--accept shared-target"]);

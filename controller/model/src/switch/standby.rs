@@ -5,8 +5,8 @@
 //!   the failures of a dry run ──┘
 //! ```
 //!
-//! What makes a route not ready also stops its planned switch, but no failover. Traffic, and what every failover does to applications, do not count. Neither does
-//! the silence of the source: the verdict then stays what it was at the last response.
+//! What makes a route not ready also stops its planned switch, but no failover. Traffic, and what every failover does to
+//! applications, do not count. Neither does the silence of the source: the verdict then stays what it was at the last response.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +20,15 @@ const BEHIND_SECONDS_MAX: f64 = 300.0;
 pub type Finding = (Code, ConditionState);
 
 /// The verdict by the figures of a route, and by what its checks have found. `no_standby` stays empty.
-pub fn evaluate(route: &Route, findings: impl IntoIterator<Item = Finding>) -> Readiness {
+pub fn evaluate(route: &Route, has_waiting_topic: bool, findings: impl IntoIterator<Item = Finding>) -> Readiness {
     let has_source = route.failover_loss().is_some_and(|loss| !loss.is_lower_bound());
     let counts = |&(code, state): &Finding| match code {
         // A lost source causes these, too.
         Code::InspectionFailed | Code::GroupSyncFailed => has_source && state == ConditionState::Failed,
         _ => harms_applications(code),
     };
-    let findings = findings.into_iter().filter(counts).chain(findings_in_figures(route, has_source));
+    let waits = has_waiting_topic.then_some((Code::CopyingWaits, ConditionState::Failed));
+    let findings = findings.into_iter().filter(counts).chain(findings_in_figures(route, has_source)).chain(waits);
     let mut failed = BTreeSet::new();
     let mut unknown = BTreeSet::new();
     for (code, state) in findings {

@@ -20,7 +20,7 @@ fn healthy() -> Route {
 }
 
 fn state(route: &Route, findings: &[Finding]) -> ReadinessState {
-    evaluate(route, findings.iter().copied()).state()
+    evaluate(route, false, findings.iter().copied()).state()
 }
 
 #[test]

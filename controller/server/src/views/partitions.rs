@@ -146,7 +146,7 @@ impl Observed {
             Some(records) => Lag::new(records, Basis::Current),
             None => unless_switched(state, route, self.handle.lag_beyond(route, name, topic)),
         };
-        let lacks_first_copy = topic.is_active() && topic.facts.is_none() && !topic.is_source_missing();
+        let lacks_first_copy = topic.is_active() && topic.lacks_first_copy();
         let has_undated_lag = lacks_first_copy && (beyond.records() > 0 || beyond == Lag::UNKNOWN);
         let mut sum = Sum { lag: beyond, has_undated_lag, ..Sum::default() };
         for (id, partition_row) in

@@ -6,7 +6,7 @@ use common::ids::RouteName;
 use leader::routes::checks;
 use leader::routes::groups::SyncResult;
 use leader::routes::topics::notes::Notes;
-use model::condition::{Code, Condition, ConditionState, add_outlook};
+use model::condition::{Code, Condition, add_outlook};
 use model::switch::standby::{Finding, evaluate};
 use model::table::{State, Topic};
 use model::topology::Topology;
@@ -44,9 +44,7 @@ pub fn add_to(
         let mut findings = Vec::from_iter(conditions.iter().map(|condition| (condition.code, condition.state)));
         findings.extend(checks::unlisted_findings(&leading.handle, name));
         findings.extend(failures);
-        if has_waiting_topic(state, name, notes.get(name)) {
-            findings.push((Code::CopyingWaits, ConditionState::Failed));
-        }
+        let has_waiting_topic = has_waiting_topic(state, name, notes.get(name));
         row.consistent_point_ms = leading.handle.consistent_point_ms(state, name);
         let no_standby = if row.drill().is_some() {
             "it belongs to a drill"
@@ -57,7 +55,8 @@ pub fn add_to(
         } else {
             ""
         };
-        row.readiness = Some(v1::Readiness { no_standby: no_standby.to_owned(), ..evaluate(row, findings) });
+        row.readiness =
+            Some(v1::Readiness { no_standby: no_standby.to_owned(), ..evaluate(row, has_waiting_topic, findings) });
     }
 }
 
@@ -71,10 +70,7 @@ fn is_mended_by_failover(condition: &Condition, sync: &SyncResult) -> bool {
 
 /// Whether a topic waits for its first copy or for more partitions, which no row of a partition shows.
 fn has_waiting_topic(state: &State, route: &RouteName, notes: Option<&Notes>) -> bool {
-    let waits = |topic: &Topic| {
-        let awaits_first_copy = topic.facts.is_none() && topic.waiting.is_some() && !topic.is_source_missing();
-        awaits_first_copy || topic.extra_partitions.is_some()
-    };
+    let waits = |topic: &Topic| topic.lacks_first_copy() && topic.waiting.is_some() || topic.extra_partitions.is_some();
     state
         .active_topics(route)
         .any(|(name, topic)| waits(topic) && !notes.is_some_and(|notes| notes.starting.contains(name)))

@@ -123,8 +123,9 @@ impl Choices {
         Random::new(self.seed ^ u64::from_be_bytes(*b"explicit")).one_in(4)
     }
 
+    /// A shared topic keeps only named groups.
     pub fn names_groups(&self) -> bool {
-        !self.has(NoGroups) && (self.is_explicit() || self.makes(MisspeltGroup))
+        !self.has(NoGroups) && (self.is_explicit() || self.makes(MisspeltGroup) || self.has(Aggregate))
     }
 
     /// Whether the routes compare or copy schemas, although the records have none.
@@ -261,6 +262,8 @@ impl Choices {
         }
         if self.names_groups() {
             flags.push(self.groups_flag());
+        } else if !self.has(NoGroups) && (self.has(Renamed) || !self.has(NoFilter)) {
+            flags.push("--purpose standby".to_owned());
         }
         if self.has(TakeOverGroup) && !self.has(NoGroups) {
             flags.push(format!("--exclude-groups {}", self.mirror_group()));
@@ -369,7 +372,8 @@ mod tests {
 
     #[test]
     fn few_operators_give_flags_for_safety() {
-        let migrations = Choices::of_seeds(0..100);
+        let mut migrations = Choices::of_seeds(0..100);
+        migrations.retain(|choices| !choices.has(Aggregate));
         for flag in ["--groups", "--schemas copy", "--schemas none", "--delivery"] {
             let has_flag = |choices: &&Choices| choices.route_flags(Route::MAIN).join(" ").contains(flag);
             assert!((1..34).contains(&migrations.iter().filter(has_flag).count()), "{flag}");

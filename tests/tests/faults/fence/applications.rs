@@ -54,7 +54,7 @@ fn each_planned_switch_stops_unless_the_applications_can_write_at_the_target() {
     scene.ok("route update ROUTE --fence on");
     scene.client(West).allow("late", &[Operation::Write], Resource::Topic, &[&scene.topic]);
     for (_, flags) in PLANNED_SWITCHES {
-        let texts = [denial, "no ACL to allow User:late Write", "--accept writes-denied"];
+        let texts = [denial, "no ACL to allow User:late Write", "--accept acls-missing,writes-denied"];
         scene.expect(&format!("route switch ROUTE {flags}"), 4, &texts);
         assert_eq!(scene.denials(West), BTreeSet::new());
     }

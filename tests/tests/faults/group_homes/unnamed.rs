@@ -46,7 +46,8 @@ fn groups_and_streams_topics_follow_a_switch_and_a_failover_without_a_flag() {
     assert!(!sites.ok("route export").stdout.contains(changelog), "a file need not name it");
     sites.wait_for_finding("plain-", &["changelogs-excluded", excluded]);
 
-    sites.ok("route switch r");
+    sites.expect("route switch r", 4, &["--accept changelogs-excluded"]);
+    sites.ok("route switch r --accept changelogs-excluded");
     read.extend(sites.consume(East, app, orders, 30));
     sites.wait_for_offset(West, app, orders, Some(1_090));
     let state = sites.write(East, changelog, 5);
@@ -90,7 +91,8 @@ fn a_group_of_the_target_with_the_same_name_keeps_its_offsets() {
         }
     }
 
-    sites.expect("route switch r --dry-run", 4, &[behind, "lacks progress"]);
+    wait_until_ready(&sites);
+    sites.expect("route switch r --dry-run --all", 0, &[behind, "the switch replaces"]);
     sites.ok(&format!("group move {behind} --route r --to west --offsets-from west"));
     sites.set_offset(West, behind, topic, 80);
     sites.wait_for_offset(East, behind, topic, Some(80));

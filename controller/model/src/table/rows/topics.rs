@@ -108,6 +108,11 @@ impl Topic {
         self.facts.is_some() && self.waiting == Some(Reason::TopicMissing { side: Side::Source })
     }
 
+    /// Whether the source has it, or may have it, and nothing of it is copied yet.
+    pub fn lacks_first_copy(&self) -> bool {
+        self.facts.is_none() && self.waiting != Some(Reason::TopicMissing { side: Side::Source })
+    }
+
     /// Whether it waits because the source has another topic with its name.
     pub fn is_source_recreated(&self) -> bool {
         matches!(self.waiting, Some(Reason::TopicRecreated { side: Side::Source, .. }))
