@@ -7,7 +7,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: demo install dist test test-dist test-faults test-long test-one chaos bugs fuzz deny bench bench-control check fix help
-.PHONY: scenarios playground doc release-check
+.PHONY: scenarios histories playground doc release-check
 
 # `make install` writes to its folder `bin`.
 PREFIX = $(HOME)/.cargo
@@ -47,6 +47,10 @@ test: ## run the unit tests, and each main job on real Kafka
 scenarios: ## run whole fleets in simulated time; needs no Kafka
 	@tools/setup.sh build
 	@tools/test.sh scenarios
+
+histories: ## search histories in simulated time; SEED=FIRST, COUNT=200
+	@tools/setup.sh build
+	@REPLISOME_FIRST_HISTORY="$(SEED)" REPLISOME_HISTORIES="$(COUNT)" tools/test.sh histories
 
 test-faults: ## run the scenarios, the fault tests on real Kafka, and chaos
 	@tools/setup.sh test-faults

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: tools/test.sh quick|scenarios|faults|long|release|tls BINARY|one NAME [REPEAT]
+# Usage: tools/test.sh quick|scenarios|histories|faults|long|release|tls BINARY|one NAME [REPEAT]
 # Runs one tier of the tests, or the tests whose names contain NAME. docs/testing.md describes the tiers. `make` installs
 # the tools first. Each tier ends with the times of its sections.
 #
@@ -65,9 +65,21 @@ simulate_at_low_priority() {
 
 # They only compute, so one for each core is enough.
 scenarios() {
-  build_section "build the scenarios" tools/cargo.sh test --no-run --test faults
+  build_section "build the scenarios" tools/cargo.sh test --no-run --test faults --test histories
   section "scenarios in simulated time" run --test faults -- ::simulated --test-threads "$(nproc)"
+  section "histories in simulated time" run_histories in_simulated_time
 }
+
+histories() {
+  build_section "build the histories" tools/cargo.sh test --no-run --test histories
+  section "histories in simulated time" run_histories in_simulated_time
+}
+
+# A search prints its table also if it passes, because that counts the known faults.
+run_histories() { run --test histories -- --nocapture "$1"; }
+
+# CI runs the first 200.
+run_all_histories() { REPLISOME_FIRST_HISTORY=0 REPLISOME_HISTORIES=5000 run_histories in_simulated_time; }
 
 # These cannot share the cores with other tests, so they run only among the timed tests of the long tier.
 only_timed=(distant_controllers_catch_up a_million_records_are_read)
@@ -103,7 +115,8 @@ long() { # [COMMAND...], which runs in the background after the simulation
 
 build_long() {
   REPLISOME_BIN=$target/optimized/replisome
-  build_section "build" within 60m tools/cargo.sh test --no-run "${without_kafka[@]}" --test quick --test faults --test long
+  build_section "build" within 60m tools/cargo.sh test --no-run "${without_kafka[@]}" --test quick --test faults --test long \
+    --test histories
   build_section "optimised build" within 30m tools/optimized.sh
   build_section "build chaos" within 15m tools/cargo.sh build --bin replisome-chaos
   build_section "build the simulation" within 15m build_simulation
@@ -148,6 +161,8 @@ long_with_limits_on_time() {
 
 long_on_shared_cores() {
   local faults_and_long="tests/tests/faults tests/tests/long"
+  section_reading tests/tests/histories "histories in simulated time" within 150m run_all_histories
+  section_reading tests/tests/histories "histories on real Kafka" within 30m run_histories on_kafka
   section_reading tests/tests/faults "scenarios on real Kafka" within 60m run_group scenarios "$RUST_TEST_THREADS" faults
   section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 60m \
     run_group other "$RUST_TEST_THREADS" quick faults
@@ -203,7 +218,7 @@ release() {
     exit 1
   fi
   resume_sections "$target/release-check" '*.md' docs/images 'tools/dist-test*' \
-    tests/{bench,chaos,fuzz,scale,sim} tests/tests/{quick,faults,long}
+    tests/{bench,chaos,fuzz,scale,sim} tests/tests/{quick,faults,histories,long}
   long build_section "build the packages" env -u REPLISOME_CHECK_INVARIANTS tools/dist.sh
   # The packages must run with their defaults. They contain the documents, too.
   section_reading . "test the packages" within 15m env -u REPLISOME_CHECK_INVARIANTS tools/dist-test.sh
@@ -256,8 +271,8 @@ build_tests() { # BINARY...
 }
 
 case "$#:${1:-}:${2:-}" in
-  1:quick: | 1:scenarios: | 1:faults: | 1:long: | 1:release: | 2:tls:?* | [23]:one:?*) "$@" ;;
-  *) echo "usage: tools/test.sh quick|scenarios|faults|long|release|tls BINARY|one NAME [REPEAT], or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
+  1:quick: | 1:scenarios: | 1:histories: | 1:faults: | 1:long: | 1:release: | 2:tls:?* | [23]:one:?*) "$@" ;;
+  *) echo "usage: tools/test.sh quick|scenarios|histories|faults|long|release|tls BINARY|one NAME [REPEAT], or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
 esac
 printf '\n=== all tests passed\n'
 print_times
