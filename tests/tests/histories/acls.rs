@@ -63,12 +63,23 @@ impl History {
 
     /// After a planned switch in which the operator has accepted nothing.
     pub fn check_access(&mut self) {
-        if self.plan.acls == Acls::NoAuthorizer {
-            return;
+        if self.plan.acls != Acls::NoAuthorizer {
+            let lacking = self.lacking_rights();
+            self.oracle.check(Kind::LockedOut, lacking.is_empty(), &format!("east lacks {lacking:?}"));
         }
-        let mut lacking = &self.route_acls(West) - &self.route_acls(East);
-        lacking.retain(|acl| acl.starts_with("allow"));
-        self.oracle.check(Kind::LockedOut, lacking.is_empty(), &format!("east lacks {lacking:?}"));
+    }
+
+    /// A right that a lost site has not passed on looks like a withdrawn one later, and rightly stops the switch back.
+    pub fn wait_for_copied_acls(&mut self) {
+        if self.plan.acls == Acls::ByRoute {
+            wait::until_or_none(PATIENCE, || self.lacking_rights().is_empty().then_some(()));
+            self.check_access();
+        }
+    }
+
+    fn lacking_rights(&self) -> Vec<String> {
+        let lacking = &self.route_acls(West) - &self.route_acls(East);
+        lacking.into_iter().filter(|acl| acl.starts_with("allow")).collect()
     }
 
     fn route_acls(&self, side: Side) -> BTreeSet<String> {

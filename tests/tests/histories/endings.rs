@@ -36,6 +36,9 @@ impl History {
                 if returns { self.go_back(&[]) } else { Ok(()) }
             }
             Ending::Failover { by_sites, returns, outage } => {
+                if returns {
+                    self.wait_for_copied_acls();
+                }
                 self.decide();
                 let stranded = self.fail_over(by_sites, outage)?;
                 if returns { self.go_back(&stranded) } else { Ok(()) }
@@ -61,7 +64,7 @@ impl History {
         self.work(West);
         self.stop_groups();
         let is_unready = verdict.readiness == Readiness::NotReady;
-        let command = format!("route switch {} --wait {}s", self.selection(by_sites), if is_unready { 10 } else { 40 });
+        let command = format!("route switch {} --wait {}s", self.selection(by_sites), if is_unready { 20 } else { 40 });
         let mut output = self.operator.run(&command);
         if output.code == 0 {
             self.oracle.check(Kind::SwitchPasses, !is_unready, &verdict.codes);

@@ -24,7 +24,7 @@ pub enum Kind {
     Exposed,
     /// The target has an ACL of a topic or group that the route has nothing to do with.
     ForeignAcl,
-    /// A planned switch has passed, and an application lacks its ACL at the target.
+    /// An application lacks its ACL at the target after a planned switch, or `--acls on` does not copy it.
     LockedOut,
     /// A standby is no standby any more.
     VerdictLost,

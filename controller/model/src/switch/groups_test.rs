@@ -14,6 +14,11 @@ fn observed(group: GroupProgress, is_rolling: bool, now: bool) -> Observation {
     Observation::of(&progress, &plan(now, &[]))
 }
 
+/// Those of a planned switch.
+fn checks(observed: &Observation) -> Vec<Condition> {
+    group_conditions::all(observed, &plan(false, &[]), false, "")
+}
+
 fn running() -> GroupProgress {
     GroupProgress { has_members_at_source: true, ..group("g", Copying, 50, 0) }
 }
@@ -24,7 +29,7 @@ fn a_group_with_members_stays_and_delays_only_an_ordinary_switch() {
         let observed = observed(running(), is_rolling, false);
         assert_eq!(observed.staying_groups().len(), 1);
         assert_eq!(observed.groups_left().count(), waited_for);
-        let found = group_conditions::all(&observed, false, "");
+        let found = checks(&observed);
         assert!(found.iter().any(|one| one.remedy.contains("group move g --route r --to east")), "{found:?}");
     }
 }
@@ -33,7 +38,7 @@ fn a_group_with_members_stays_and_delays_only_an_ordinary_switch() {
 fn one_command_moves_all_groups_that_stay() {
     let mut progress = route(Lag::ZERO, vec![running(), GroupProgress { name: "h".into(), ..running() }]);
     progress.topics[0].is_rolling = true;
-    let found = group_conditions::all(&Observation::of(&progress, &plan(false, &[])), false, "");
+    let found = checks(&Observation::of(&progress, &plan(false, &[])));
     let stayed = found.iter().find(|one| one.code == Code::GroupsStayed).unwrap();
     assert!(stayed.remedy.ends_with("`replisome group move g h --route r --to east`"), "{stayed:?}");
 }
@@ -42,7 +47,7 @@ fn one_command_moves_all_groups_that_stay() {
 fn an_inexact_group_is_not_said_to_follow_with_its_other_topics() {
     let mut waiting = GroupProgress { unswitched_topics: vec!["b".parse().unwrap()], ..group("g", Synced, 50, 0) };
     let detail = |group: &GroupProgress| {
-        let found = group_conditions::all(&observed(group.clone(), true, false), false, "");
+        let found = checks(&observed(group.clone(), true, false));
         found.into_iter().find(|one| one.code == Code::GroupsStayed).unwrap().detail
     };
     assert_eq!(detail(&waiting), "stays at cluster west until its other topics are switched: b");
@@ -55,7 +60,7 @@ fn no_group_stays_at_a_failover_or_if_it_could_not_move_later() {
     assert!(observed(running(), false, true).staying_groups().is_empty());
     let observed = observed(GroupProgress { move_refusal: Some("a share group".into()), ..running() }, false, false);
     assert!(observed.staying_groups().is_empty());
-    assert!(group_conditions::all(&observed, false, "").iter().all(|one| !one.remedy.contains("group move")));
+    assert!(checks(&observed).iter().all(|one| !one.remedy.contains("group move")));
 }
 
 #[test]
@@ -64,10 +69,7 @@ fn a_moved_group_is_neither_waited_for_nor_a_finding() {
     let before = observed(moved.clone(), false, false);
     moved.offsets[0].source_offset += 1;
     assert_eq!(observed(moved, false, false).group_obstacle(&before), None);
-    assert_eq!(
-        group_conditions::all(&before, false, ""),
-        [Condition::ok(Code::GroupsBehind, "at home at cluster east").about(["g"])]
-    );
+    assert_eq!(checks(&before), [Condition::ok(Code::GroupsBehind, "at home at cluster east").about(["g"])]);
 }
 
 #[test]
@@ -105,7 +107,7 @@ fn the_end_of_a_rolling_switch_stops_for_records_that_the_target_had_first_and_n
     skipping.offsets[0].preexisting_offsets = 7;
     let mut progress = route(Lag::ZERO, vec![skipping; 2]);
     progress.is_rolling = true;
-    let found = group_conditions::all(&Observation::of(&progress, &plan(false, &[])), false, "").remove(0);
+    let found = checks(&Observation::of(&progress, &plan(false, &[]))).remove(0);
     assert!(found.code == Code::UnreadRecords && found.detail.contains("7 records"), "{found:?}");
     assert_eq!(found.scope.names, ["g"]);
 }
@@ -118,7 +120,7 @@ fn the_end_moves_no_state_of_a_streams_application_that_runs_or_would_repeat_rec
         let mut progress = route(Lag::ZERO, vec![group]);
         progress.topics[0].is_rolling = true;
         progress.topics.push(topic("g-sum-changelog"));
-        let found = group_conditions::all(&Observation::of(&progress, &plan(false, &[])), false, "");
+        let found = checks(&Observation::of(&progress, &plan(false, &[])));
         assert!(found.iter().any(|one| one.code == code), "{found:?}");
     }
 }
@@ -131,7 +133,7 @@ fn a_stopped_streams_application_stays_with_its_changelog() {
     assert_eq!(Observation::of(&progress, &plan).staying_groups().len(), 1);
 
     let unread = SwitchPlan { topics: ["table".parse().unwrap()].into(), ..plan };
-    let found = group_conditions::all(&Observation::of(&progress, &unread), false, "");
+    let found = checks(&Observation::of(&progress, &unread));
     assert_eq!(found[0].state, crate::condition::ConditionState::Ok, "a table without a group is no finding");
 }
 
@@ -146,7 +148,7 @@ fn a_group_at_the_target_stops_a_switch_only_if_it_would_skip_or_repeat_records(
         let row = group("g", InUse, 50, 0);
         let mut row = GroupProgress { has_members_at_source, has_members_at_target: true, has_own_offsets, ..row };
         row.offsets[0].stored_offset = row.offsets[0].target_offset.map(|offset| offset + lead);
-        let found = group_conditions::all(&observed(row, false, false), false, "");
+        let found = checks(&observed(row, false, false));
         let stop = found.iter().find(|one| one.code.rule().effect(one.state) == Effect::Stop);
         assert_eq!(stop.map(|one| one.code), expected, "{found:?}");
     }
@@ -156,7 +158,7 @@ fn a_group_at_the_target_stops_a_switch_only_if_it_would_skip_or_repeat_records(
 fn a_failback_says_how_far_a_group_must_read() {
     let mut slow = group("g", Synced, 50, 0);
     slow.offsets[0].settled_until = Some(110);
-    let found = group_conditions::all(&observed(slow, false, false), false, "").remove(0);
+    let found = checks(&observed(slow, false, false)).remove(0);
     assert_eq!(found.code, Code::RepeatedRecords);
     assert!(found.detail.contains("offset 110 of a/0"), "{found:?}");
 }
