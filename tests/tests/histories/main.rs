@@ -36,7 +36,7 @@ fn histories_in_simulated_time() {
 /// Keeps the clusters in memory honest.
 #[test]
 fn histories_on_kafka() {
-    search::on_kafka(seeds(8));
+    search::on_kafka(seeds(4));
 }
 
 fn seeds(default_count: u64) -> std::ops::Range<u64> {

@@ -48,10 +48,14 @@ pub fn in_simulated_time(seeds: Range<u64>) {
 /// Each history starts brokers of its own, so they run one after another.
 pub fn on_kafka(seeds: Range<u64>) {
     let run = |seed| {
-        let scratch = Scratch::new("history");
+        let scratch = Scratch::new(&format!("history-{seed}"));
         let report = scratch.path().join("report.log");
         history::run(seed, &report);
-        (seed, Outcome::read(&report))
+        let outcome = Outcome::read(&report);
+        if !outcome.violations.is_empty() {
+            scratch.keep_logs();
+        }
+        (seed, outcome)
     };
     conclude(&seeds.map(run).collect());
 }
