@@ -11,7 +11,7 @@ use crate::applications::Group;
 use crate::history::{COMMAND_INTERVAL, Ended, History, PATIENCE};
 use crate::operator::FEED_ROUTE;
 use crate::oracle::{RecordId, Repeats};
-use crate::plan::{Ending, Mistake, Outage, Step, Style};
+use crate::plan::{Ending, Mistake, Outage, Step};
 use crate::steps::CONSOLE_GROUP;
 use crate::verdict::{Readiness, Verdict, now_ms, recovery_point_ms};
 use crate::violation::Kind;
@@ -139,12 +139,13 @@ impl History {
     }
 
     fn go_back(&mut self, stranded: &[RecordId]) -> Result<(), Ended> {
-        // The manual wants all groups past the records from before a failover.
+        // The manual wants the groups past the records from before a failover.
         for group in 0..self.groups.len() {
             self.read(group, East, usize::MAX);
         }
+        // To a switch, an abandoned group looks like an application that would be left behind.
         if self.plan.steps.contains(&Step::ConsoleConsumer) {
-            Group::new(CONSOLE_GROUP, self.plan.topics[0], Style::NoMember).read(self.cluster(East), usize::MAX);
+            self.cluster(East).admin.delete_group(CONSOLE_GROUP);
         }
         self.work(East);
         // A pipeline applies its file whichever site is active.
