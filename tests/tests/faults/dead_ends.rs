@@ -1,5 +1,10 @@
 //! Ordinary changes work or are refused, and the remedy of a finding leads out of it.
 
+use std::time::Duration;
+
+use replisome_tests::groups::records;
+use replisome_tests::load::millis_ago;
+use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::scratch::Scratch;
 use replisome_tests::sites::Side::{East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
@@ -86,4 +91,25 @@ fn a_move_suggests_no_route_that_has_never_kept_the_group() {
     sites.ok(&format!("route add a-schemas {WEST_TO_EAST} --include beside_schemas"));
     let moved = sites.ok(&format!("group move {group} --route r --to east"));
     assert!(!moved.contains("--offsets-from"), "{moved}");
+}
+
+#[scenario]
+fn records_that_have_expired_before_the_retention_was_raised_are_no_purge() {
+    let topic = "raised-orders";
+    let sites = Sites::start();
+    sites.admin(West).create_topic(topic, 1, &[("retention.ms", "86400000")]);
+    sites.admin(East).create_topic(topic, 1, &[("retention.ms", "-1")]);
+    let timestamp = Some(millis_ago(Duration::from_hours(24) - Duration::from_mins(5)));
+    let old = Vec::from_iter(records("old", 3).into_iter().map(|record| NewRecord { timestamp, ..record }));
+    Producer::new(sites.bootstrap(West)).send_all(topic, &old);
+    sites.add_route("r", "raised", "");
+    // Within the margin for clocks, this looks like their expiry.
+    sites.admin(West).delete_records(topic, 0, 3);
+    sites.admin(West).replace_topic_configs(topic, &[("retention.ms", "5184000000")]);
+    wait_for_value("the exit code of the dry run", &0, || sites.run("route switch r --dry-run").code);
+
+    sites.write(West, topic, 2);
+    sites.ok("route wait r");
+    sites.admin(West).delete_records(topic, 0, 5);
+    sites.expect("route switch r", 4, &["purged-records"]);
 }

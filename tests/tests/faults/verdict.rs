@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use replisome_tests::fleet::Fleet;
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::records;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared_with_users};
 use replisome_tests::load::millis_ago;
@@ -10,6 +10,7 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Sites, wait_for_value};
 use replisome_tests::socket_client::{Operation, Resource, SocketClient};
+use replisome_tests::wait;
 use scenario::scenario;
 use serde_json::json;
 
@@ -127,12 +128,16 @@ fn allow_reader(client: &SocketClient, group: &str, topic: &str) {
 #[scenario]
 fn only_the_acls_of_its_readers_are_copied_or_needed_and_missing_ones_stop_a_switch() {
     let east = KafkaCluster::start("verdict", Options { users: &[("admin", "secret")], ..Options::default() });
-    let (sites, [_, at_east]) = with_acls("copiedacl", &east);
+    let (sites, [at_west, at_east]) = with_acls("copiedacl", &east);
     sites.ok(&format!("{ADD} copiedacl-orders --acls on"));
     let expected = ["allow User:copiedacl-billing Read copiedacl-billing".to_owned()].into();
     wait_for_value("the ACLs of groups", &expected, || at_east.acls(Resource::Group, "copiedacl-"));
     wait_for_value("the exit code of the dry run", &0, || sites.run("route failover r --dry-run").code);
     assert_eq!(at_east.acls(Resource::Group, "copiedacl-"), expected);
+    at_west.allow("copiedacl-late", &[Operation::Read], Resource::Topic, &["copiedacl-orders"]);
+    wait::until_true("the source has the ACL", TIMEOUT, || at_west.topic_acls("copiedacl-orders").len() == 2);
+    sites.ok("route switch r");
+    assert_eq!(at_east.topic_acls("copiedacl-orders").len(), 2, "the switch waits for the copy");
     drop(sites);
 
     let (sites, [_, at_east]) = with_acls("neededacl", &east);

@@ -347,6 +347,8 @@ codes! {
     AclsNotSynced = "acls-not-synced" => Rule::new(Topics, Warning),
     /// The target lacks ACLs that applications have at the source.
     AclsMissing = "acls-missing" => Rule::at_switch(Clusters).needed_by_applications("permissions").action("lacks"),
+    /// The route has not copied the newest ACLs of the source yet.
+    AclsPending = "acls-pending" => Rule::at_switch(Clusters).waits("permissions"),
     /// The target has ACLs that the source has withdrawn or never had.
     AclsExtra = "acls-extra" => Rule::at_switch(Clusters).warns("withdrawn-permissions").action("extra").noted(),
     /// Somebody can read copies who may not read their originals.

@@ -92,6 +92,7 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
         &[
             RecordsInFlight,
             RecordsBehind,
+            AclsPending,
             ReplicasMissing,
             GroupsBehind,
             RepeatedRecords,

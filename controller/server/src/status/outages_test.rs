@@ -133,6 +133,7 @@ fn only_what_follows_from_an_outage_disappears() {
     assert_eq!(errors.map(|(route, kind)| outages.explains_request(&failure(route, kind))), [true, false, false]);
 
     let stall = |side| Stall {
+        exclusions: Vec::new(),
         route: "a".parse().unwrap(),
         topic: "t".parse().unwrap(),
         partition: None,

@@ -31,7 +31,15 @@ fn worker(id: &str, state: &str) -> v1::Worker {
 fn stall(partition: Option<u32>, reason: Reason) -> Stall {
     let route = RouteName::new("r").unwrap();
     let topic = TopicName::new("t").unwrap();
-    Stall { route, topic, partition: partition.map(Partition), reason, similar: Vec::new(), restore: None }
+    Stall {
+        route,
+        topic,
+        partition: partition.map(Partition),
+        reason,
+        similar: Vec::new(),
+        restore: None,
+        exclusions: Vec::new(),
+    }
 }
 
 #[test]

@@ -114,18 +114,13 @@ fn a_new_route_continues_a_group_that_commits_metadata() {
     add_route(&sites, "r", topic);
     sites.wait_for_offset(East, group, topic, Some(20));
     sites.ok("route remove r");
-    add_route(&sites, "second", topic);
-    wait_for_translation(&sites, "second", group, 20);
     commit(50);
-    sites.wait_for_offset(East, group, topic, Some(50));
-
-    // Now it reads on while no route watches, so nothing shows whose the offset at east is.
-    sites.ok("route remove second");
+    add_route(&sites, "second", topic);
     commit(95);
-    add_route(&sites, "third", topic);
-    wait_for_translation(&sites, "third", group, 95);
+    sites.wait_for_offset(East, group, topic, Some(95));
+    sites.wait_for_no_finding(group);
     sites.proxy(West).set_down(true);
-    sites.ok("route failover third");
+    sites.ok("route failover second");
     let committed = &sites.admin(East).committed(group, topic)[&0];
     assert_eq!((committed.offset, committed.metadata.as_str()), (95, STREAMS_METADATA));
 }

@@ -5,12 +5,13 @@
 //! ```
 //!
 //! Each step concerns only the partitions that the previous one has left. Kafka does not tell why a log start offset has
-//! moved, so a purge counts only if the present retention of the source cannot explain it. Without `Read` at the target,
-//! the offset syncs alone decide.
+//! moved, so a purge counts only if neither the present `retention.ms` of the source nor an earlier one can explain it.
+//! Without `Read` at the target, the offset syncs alone decide.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use common::clock::now_ms;
 use common::command;
 use common::config::{Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
@@ -25,7 +26,7 @@ use logs::compare::purged::{Search, purged_until_min};
 use logs::compare::{CopiedPartition, Log};
 use model::condition::{Code, Condition};
 use model::state_topics::is_repartition;
-use model::table::{State, SwitchPlan};
+use model::table::{Route, State, SwitchPlan, Synced};
 
 use super::deleted_records::{Retention, STEP_MAX, copied_partitions, estimate_bytes, offsets, retentions};
 use crate::base::errors::RequestError;
@@ -47,11 +48,10 @@ struct Candidate {
 
 /// `None` if there is nothing to say, and in a failover.
 pub async fn check(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> Result<Option<Condition>, RequestError> {
-    let (settings, clusters) = {
+    let (settings, clusters, synced) = {
         let state = checker.handle.state();
-        let settings = lookup::route(&state, route)?.settings.clone();
-        let clusters = lookup::clusters(&state, &settings)?;
-        (settings, clusters)
+        let Route { settings, synced, .. } = lookup::route(&state, route)?;
+        (settings.clone(), lookup::clusters(&state, settings)?, synced.clone())
     };
     if plan.is_failover() || settings.declines(Protection::Purges) {
         return Ok(None);
@@ -69,8 +69,9 @@ pub async fn check(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> R
     };
     let partitions = checker.read_table(read).await;
     let find = async {
-        let request =
-            move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| candidates(source, target, partitions, follows);
+        let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
+            candidates(source, target, partitions, &synced, follows)
+        };
         let candidates = checker.probes.send_to_both(clusters.clone(), TIMEOUT, request).await?;
         if candidates.is_empty() {
             return Ok(BTreeSet::new());
@@ -136,6 +137,7 @@ fn candidates(
     source: &dyn ClusterAdmin,
     target: &dyn ClusterAdmin,
     partitions: Vec<(i64, CopiedPartition)>,
+    synced: &Synced,
     follows: bool,
 ) -> Result<Vec<Candidate>, Error> {
     let starts = offsets(source, partitions.iter().map(|(_, partition)| (&partition.source, OffsetQuery::Earliest)))?;
@@ -158,11 +160,13 @@ fn candidates(
             at_target.get(&partition.target.topic).is_some_and(|found| found.as_ref().is_ok_and(|it| !it.deletes));
         let retention =
             unless_refused(at_source[&partition.source.topic].clone())?.filter(|it| it.deletes && !is_skipped);
+        let expired_before_ms = synced.baseline(&partition.source.topic).and_then(|it| it.expired_before_ms);
+        let age_max_ms = expired_before_ms.map_or(i64::MAX, |time_ms| now_ms() - time_ms);
         candidates.extend(retention.map(|retention| Candidate {
             partition,
             source: start..start,
             target: first_copy..first_copy,
-            retention,
+            retention: Retention { ms: retention.ms.min(age_max_ms), ..retention },
         }));
     }
     let start_at = |it: &mut Candidate, offset: i64| {

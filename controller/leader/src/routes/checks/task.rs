@@ -41,7 +41,8 @@ pub(super) struct ChecksTask {
     route: Incarnation,
     /// That of the next round.
     tick: Instant,
-    /// Whether a round was thorough while the clusters could be compared. A new route does not wait minutes for that.
+    /// Whether a round was thorough while the clusters could be compared. A new route does not wait minutes for that,
+    /// and neither does one that a switch back has restarted.
     has_been_thorough: bool,
 }
 
@@ -61,6 +62,7 @@ impl RouteTask for ChecksTask {
         }
         let outcome = if !is_active {
             round.publish(Results::default());
+            self.has_been_thorough = false;
             RoundOutcome::Idle
         } else if let Some(turns) = self.ticks.begin_round(self.tick) {
             let turn = turns.lock().await;

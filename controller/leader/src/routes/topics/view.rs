@@ -33,6 +33,7 @@ pub struct RouteView {
     pub matcher: Result<NameMatcher, BadPattern>,
     pub pending: PendingTopics,
     pub has_discovered_topics: bool,
+    pub has_newest_format: bool,
     pub paused: bool,
     /// Whether it copies stranded records. Its target topics keep all records, whatever their source topics do.
     pub is_recovery: bool,
@@ -118,6 +119,7 @@ impl RouteView {
             matcher: NameMatcher::new(&route.settings.filter),
             pending: Self::pending_topics(state, name),
             has_discovered_topics: route.has_discovered_topics,
+            has_newest_format: state.has_newest_format(),
             paused: !route.is_running(),
             is_recovery: route.is_recovery(),
             is_switching: !route.switches.is_empty(),

@@ -13,6 +13,7 @@ use crate::table::types::command::{Finding, PartitionFacts, TopicFacts, TopicRep
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
 use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
+use crate::table::types::synced::FormerCopy;
 
 impl State {
     pub(super) fn topic(&self, route: &RouteName, topic: &TopicName) -> Result<&Topic, Rejection> {
@@ -172,6 +173,9 @@ impl State {
                     let stored_epoch = new_partitions.values().map(|partition| partition.stored_epoch).max();
                     self.record_one_way_topic(&route, &name, stored_epoch.unwrap_or_default());
                 }
+                if before.facts.is_none() {
+                    self.take_over_groups(&route, facts.ids());
+                }
                 if before.facts.is_some_and(|before| before.ids() != facts.ids()) {
                     self.release_all(stamp, &route, &name, "its topic was created again");
                 }
@@ -330,19 +334,32 @@ impl State {
         }
     }
 
-    /// Once their originals have expired, only this tells a later route that the target's records are copies.
+    /// Kafka does not tell a later route that the target has copies, once their originals have expired, or whose the offsets
+    /// of groups there are.
     fn record_former_copy(&mut self, route: &RouteName, name: &TopicName) {
-        /// About 700 kB in each snapshot.
-        const FORMER_COPIES_MAX: usize = 20_000;
-        let Some(facts) = self.topics[&(route.clone(), name.clone())].facts else { return };
-        let has_ids = facts.source_topic_id != TopicId::NONE && facts.target_topic_id != TopicId::NONE;
-        if !self.supports(Feature::FormerCopies) || !has_ids {
+        /// Topics and groups together, so about a megabyte in each snapshot.
+        const FORMER_NAMES_MAX: usize = 20_000;
+        let topic = &self.topics[&(route.clone(), name.clone())];
+        let Some(ids @ (source, target)) = topic.facts.map(|facts| facts.ids()) else { return };
+        if !self.supports(Feature::FormerCopies) || source == TopicId::NONE || target == TopicId::NONE {
             return;
         }
-        if self.former_copies.len() == FORMER_COPIES_MAX {
-            self.former_copies.pop_front();
+        let translations = self.routes[route].synced.translations.iter();
+        let followed = translations.filter(|(_, it)| !it.is_in_use && it.offsets.contains_key(&topic.target));
+        let groups = followed.map(|(group, _)| group.clone()).take(FORMER_NAMES_MAX - 1).collect();
+        self.former_copies.push_back(FormerCopy { ids, groups });
+        let mut names: usize = self.former_copies.iter().map(|copy| 1 + copy.groups.len()).sum();
+        while let Some(oldest) = self.former_copies.pop_front_if(|_| names > FORMER_NAMES_MAX) {
+            names -= 1 + oldest.groups.len();
         }
-        self.former_copies.push_back(facts.ids());
+    }
+
+    fn take_over_groups(&mut self, route: &RouteName, ids: (TopicId, TopicId)) {
+        if self.routes[route].settings.has_unnamed_groups() {
+            for copy in self.former_copies.iter_mut().filter(|copy| copy.ids == ids && !copy.groups.is_empty()) {
+                self.routes.synced_mut(route).groups.extend(std::mem::take(&mut copy.groups));
+            }
+        }
     }
 
     /// The copies of a removed topic stay at the target, where other routes must neither delete nor report them.

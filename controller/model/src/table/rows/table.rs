@@ -21,6 +21,7 @@ use crate::table::types::fence::Fence;
 use crate::table::types::format::NEWEST;
 use crate::table::types::outcome::Outcome;
 use crate::table::types::request_id::RequestId;
+use crate::table::types::synced::FormerCopy;
 
 /// The fleet id of a table before the fleet is created.
 const UNFOUNDED: &str = "unfounded";
@@ -42,8 +43,8 @@ pub struct State {
     pub(in crate::table) partitions: Rows<RoutePartition, PartitionRow>,
     pub(in crate::table) retired: BTreeMap<RouteName, Retired>,
     pub(in crate::table) left_imports: Vec<LeftImport>,
-    /// The ids of the source and target topics that routes have copied and then given up, oldest first, bounded.
-    pub(in crate::table) former_copies: VecDeque<(TopicId, TopicId)>,
+    /// Oldest first, bounded.
+    pub(in crate::table) former_copies: VecDeque<FormerCopy>,
     /// None is empty. They are shared with the tasks that read them.
     pub(in crate::table) fences: BTreeMap<ClusterName, Arc<Fence>>,
     pub(in crate::table) sessions: Rows<SessionId, Session>,
@@ -127,7 +128,7 @@ impl State {
 
     /// Whether a route has copied between the topics with these ids, and no longer does.
     pub fn has_copied(&self, ids: (TopicId, TopicId)) -> bool {
-        self.former_copies.contains(&ids)
+        self.former_copies.iter().any(|copy| copy.ids == ids)
     }
 
     /// The number of leaderships so far.

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::ids::{TopicName, TopicPartition};
+use common::ids::{TopicId, TopicName, TopicPartition};
 use kafka_core::client::acl::Acl;
 
 use crate::vec_map::VecMap;
@@ -64,6 +64,15 @@ fn set_offset(all: &mut VecMap<TopicName, Vec<i64>>, partition: &TopicPartition,
     offsets[index] = offset;
 }
 
+/// A topic that a route has copied until the topic or the route was removed. A later route continues its work.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FormerCopy {
+    /// Of the source topic and the target topic.
+    pub ids: (TopicId, TopicId),
+    /// The groups whose offsets in the target topic the route has committed, until another route takes them over.
+    pub groups: Vec<String>,
+}
+
 /// What the settings of a topic are compared with. Contains only the settings that routes copy or that a switch names,
 /// and none is a secret.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -72,6 +81,8 @@ pub struct ConfigBaseline {
     pub copied: BTreeMap<String, String>,
     /// Newer values, which the route may have set at the target since.
     pub pending: BTreeMap<String, String>,
+    /// Set if `retention.ms` was raised: records from before this time may have expired by then. Since data format 18.
+    pub expired_before_ms: Option<i64>,
 }
 
 impl ConfigBaseline {

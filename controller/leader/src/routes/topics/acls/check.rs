@@ -24,14 +24,22 @@ use crate::routes::topics::acls::exposure::{Exposure, Readers};
 use crate::routes::topics::acls::permissions::{Names, is_for_fleet};
 
 pub(crate) async fn check(scope: &CheckScope) -> Vec<Condition> {
-    let evaluate = match scope.purpose {
-        Purpose::Status { is_thorough: false } => return Vec::new(),
-        // The result stays for minutes. The task `topics` adds its ACLs within seconds, or reports why it cannot.
-        Purpose::Status { is_thorough: true } => forecast,
-        Purpose::Plan if !scope.failed.contains(&Code::AclsNotSynced) => forecast,
-        Purpose::Plan | Purpose::Switch(_) => compare,
-    };
-    evaluate(&scope.settings, &scope.topics, &*Access::shared(scope).await)
+    let CheckScope { settings, topics, purpose, .. } = scope;
+    if matches!(purpose, Purpose::Status { is_thorough: false }) {
+        return Vec::new();
+    }
+    let access = &*Access::shared(scope).await;
+    // The task `topics` adds its ACLs within seconds, or reports why it cannot.
+    let notes = scope.checker.handle.topic_notes_of(&scope.route);
+    let is_stuck = notes.conditions.iter().any(|condition| condition.code == Code::AclsNotSynced);
+    let mut conditions = compare_at(if is_stuck { Moment::Now } else { Moment::AfterCopy }, settings, topics, access);
+    if matches!(purpose, Purpose::Switch(_)) || is_stuck && matches!(purpose, Purpose::Plan) {
+        conditions.push(exposed(settings, topics, access));
+    }
+    if matches!(purpose, Purpose::Switch(_)) {
+        conditions.push(pending(settings, topics, access, &conditions));
+    }
+    conditions
 }
 
 /// What one cluster tells about access to it.
@@ -130,18 +138,27 @@ impl Access {
     }
 }
 
-/// The checks of permissions, users and quotas, for these topics with their target names.
-fn compare(
+/// What a switch waits for. `found` has the result of the comparison that leaves those ACLs out.
+fn pending(
     settings: &RouteSettings,
     topics: &BTreeMap<TopicName, TopicName>,
     access: &BySide<Access>,
-) -> Vec<Condition> {
-    let mut conditions = compare_at(Moment::Now, settings, topics, access);
-    conditions.push(exposed(settings, topics, access));
-    conditions
+    found: &[Condition],
+) -> Condition {
+    let lacking =
+        |all: &[Condition]| all.iter().find(|it| it.code == Code::AclsMissing).map(|it| it.scope.names.clone());
+    let mut names = lacking(&compare_at(Moment::Now, settings, topics, access)).unwrap_or_default();
+    let manual = lacking(found).unwrap_or_default();
+    names.retain(|name| !manual.contains(name));
+    if names.is_empty() {
+        return Condition::cleared(Code::AclsPending);
+    }
+    let detail = format!("cluster {} lacks {} for a few seconds", settings.target, counted(names.len(), "ACL"));
+    Condition::failed(Code::AclsPending, detail, "").about(names)
 }
 
-/// Like `compare`, but an ACL that the route adds is not missing.
+/// The checks of permissions, users and quotas, for these topics with their target names. An ACL that the route adds is not
+/// missing.
 pub fn forecast(
     settings: &RouteSettings,
     topics: &BTreeMap<TopicName, TopicName>,

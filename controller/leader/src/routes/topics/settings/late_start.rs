@@ -136,7 +136,11 @@ mod tests {
 
     fn baseline(copied: &str, pending: Option<&str>) -> ConfigBaseline {
         let policy = |value: &str| (CLEANUP_POLICY.to_owned(), value.to_owned());
-        ConfigBaseline { copied: [policy(copied)].into(), pending: pending.into_iter().map(policy).collect() }
+        ConfigBaseline {
+            copied: [policy(copied)].into(),
+            pending: pending.into_iter().map(policy).collect(),
+            expired_before_ms: None,
+        }
     }
 
     /// For a new route between these clusters.

@@ -458,6 +458,13 @@ impl Known {
         missing.retain(|key, value| target.value(key) != Some(value));
         if let Some(mut copied) = copied {
             let earlier = std::mem::take(&mut self.baseline.copied);
+            let earlier_ms = earlier.get(RETENTION_MS).and_then(|ms| ms.parse::<i64>().ok()).filter(|ms| *ms >= 0);
+            if let Some(earlier_ms) = earlier_ms.filter(|ms| *ms < source.retention_ms().unwrap_or(i64::MAX))
+                && !missing.contains_key(RETENTION_MS)
+                && rules.reporter.view.has_newest_format
+            {
+                self.baseline.expired_before_ms = self.baseline.expired_before_ms.max(Some(now_ms() - earlier_ms));
+            }
             copied.extend(earlier.into_iter().filter(|(key, _)| missing.contains_key(key)));
             self.baseline.copied = copied;
             self.baseline.pending.retain(|key, _| missing.contains_key(key));

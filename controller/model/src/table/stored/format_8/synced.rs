@@ -15,7 +15,7 @@ use crate::table::types::synced::{AddedAcl, ConfigBaseline, SyncChange, Synced, 
 messages! {
     Synced as Synced { configs, acls, groups, translations };
     Translations as Translations { offsets, is_in_use, at_target };
-    ConfigBaseline as ConfigBaseline { copied, pending };
+    ConfigBaseline as ConfigBaseline { copied, pending, expired_before_ms };
     AddedAcl as AddedAcl { acl, source_name, source_is_prefix };
     Acl as Acl { resource, name, is_prefix, principal, host, operation, allows };
     FencedTopic as FencedTopic { topic, principals, is_confirmed };

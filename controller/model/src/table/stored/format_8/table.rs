@@ -20,6 +20,7 @@ use crate::table::rows::{
 use crate::table::types::event::Event;
 use crate::table::types::format::Unreadable;
 use crate::table::types::leader_racks::LeaderRacks;
+use crate::table::types::synced::FormerCopy;
 use crate::table::types::two_way::{FirstRolling, TwoWayStart};
 
 messages! {
@@ -198,11 +199,10 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
     for (cluster, identity) in &state.identities {
         out.row(field::IDENTITY, &m::IdentifiedCluster { cluster: cluster.store(), identity: identity.store() });
     }
-    for (source, target) in &state.former_copies {
-        out.row(
-            field::FORMER_COPY,
-            &m::FormerCopy { source_topic_id: source.store(), target_topic_id: target.store() },
-        );
+    for FormerCopy { ids: (source, target), groups } in &state.former_copies {
+        let row =
+            m::FormerCopy { source_topic_id: source.store(), target_topic_id: target.store(), groups: groups.clone() };
+        out.row(field::FORMER_COPY, &row);
     }
     out.0
 }
@@ -293,7 +293,8 @@ fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable>
         }
         field::FORMER_COPY => {
             let row = read::<m::FormerCopy>(row)?;
-            state.former_copies.push_back((Stored::load(row.source_topic_id)?, Stored::load(row.target_topic_id)?));
+            let ids = (Stored::load(row.source_topic_id)?, Stored::load(row.target_topic_id)?);
+            state.former_copies.push_back(FormerCopy { ids, groups: row.groups });
         }
         field::TOKEN => {
             let row = read::<m::Token>(row)?;
