@@ -66,9 +66,11 @@ pub fn line(routes: &[Route]) -> Option<String> {
     if let Some(seconds) = rpos.and_then(|rpos| rpos.into_iter().reduce(f64::max)) {
         line.push_str(&format!("; RPO {seconds:.1}s"));
     }
-    let ready = standbys.iter().filter(|(_, readiness)| readiness.state() == ReadinessState::Ready).count();
-    if state != ReadinessState::Ready && ready > 0 {
-        line.push_str(&format!("; {} ready", counted(ready, "other route")));
+    for better in [ReadinessState::Unknown, ReadinessState::Ready].into_iter().filter(|better| *better != state) {
+        let count = standbys.iter().filter(|(_, readiness)| readiness.state() == better).count();
+        if count > 0 {
+            line.push_str(&format!("; {} {better}", counted(count, "other route")));
+        }
     }
     Some(line)
 }

@@ -134,10 +134,10 @@ fn assert_lists_the_same(fleet: &Fleet, listing: &Value) {
         }
     }
     if let Some(exported) = listing.get("export") {
-        assert_eq!(
-            String::from_utf8_lossy(&fleet.run(&["route", "export"]).stdout),
-            exported.as_str().expect("a text")
-        );
+        let now = String::from_utf8_lossy(&fleet.run(&["route", "export"]).stdout).into_owned();
+        let (purposes, others): (Vec<_>, Vec<_>) = now.lines().partition(|line| line.starts_with("purpose = "));
+        assert_eq!(others, Vec::from_iter(exported.as_str().expect("a text").lines()));
+        assert_eq!(purposes.len(), routes.len(), "{now}");
     }
     let paused = |rows: &Value| -> Vec<(Value, Value)> {
         let is_paused = |row: &&Value| row["state"] == "paused";

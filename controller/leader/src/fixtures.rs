@@ -171,7 +171,9 @@ pub async fn lead_with(
         let cluster = ClusterConfig { name: named(name), properties: ClientProperties::default() };
         handle.propose("test", Command::AddCluster(cluster)).await.unwrap();
     }
-    handle.propose("test", Command::AddRoute { route: route(), settings }).await.unwrap();
+    if !handle.state().routes().contains_key(&route()) {
+        handle.propose("test", Command::AddRoute { route: route(), settings }).await.unwrap();
+    }
     Fleet { source, target, handle, dialer, rates: Rates::default(), _leader: leader }
 }
 

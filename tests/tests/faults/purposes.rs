@@ -50,6 +50,7 @@ fn the_failover_of_a_site_switches_its_standbys_and_leaves_out_its_feeds() {
         assert_eq!(failover.contains(&format!("route {route} is a feed")), purpose == "feed", "{failover}");
         assert_eq!(sites.admin(East).groups().contains(&format!("site-{route}")), purpose == "standby", "{route}");
     }
+    sites.wait_for_finding("cluster west does not respond", &["cannot copy from it", "no route needs a failover"]);
     sites.ok("route failover groupless");
     assert_eq!(field(&sites, "groupless", "switched"), true);
 }
@@ -95,7 +96,8 @@ fn only_a_command_changes_the_purpose() {
     assert!(exported.contains("purpose = \"feed\"\n"), "{exported}");
     assert_eq!(sites.json(&format!("apply -f {}", file.display()))["changes"], json!([]));
 
-    assert_eq!(sites.offset(East, group, topic), Some(5));
+    assert_eq!(sites.offset(East, group, topic), None, "a new consumer must read everything");
+    assert_eq!(sites.offset(East, "lasting-check", topic), Some(3));
     sites.ok("route update r --purpose standby");
     sites.wait_for_offset(East, group, topic, Some(8));
 }

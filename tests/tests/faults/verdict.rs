@@ -49,6 +49,7 @@ fn a_topic_that_waits_for_its_first_copy_makes_a_standby_not_ready() {
     wait_for_verdict(&sites, "not-ready", &["copying-waits"]);
     assert!(sites.json("route describe r")["failover_loss"]["recovery_point"].is_null());
     assert_dry_run(&sites, 4, "not-ready");
+    sites.expect("route failover r --dry-run", 4, &["nothing of it is copied yet"]);
     sites.expect("route switch r --wait 10s", 4, &[waiting]);
 
     sites.ok(&format!("topic remove --route r {waiting}"));
@@ -117,6 +118,12 @@ fn with_acls(prefix: &str, east: &KafkaCluster) -> (Sites, [SocketClient; 2]) {
         sites.set_offset(West, &group, &topic, 4);
         allow_reader(&clients[0], &group, &topic);
     }
+    clients[0].allow(
+        &format!("{prefix}-billing"),
+        &[Operation::Read],
+        Resource::Group,
+        &[&format!("{prefix}-payroll")],
+    );
     (sites, clients)
 }
 

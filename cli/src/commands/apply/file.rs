@@ -446,7 +446,7 @@ mod tests {
             ("[clusters.a]\nsasl.password = ['canary']", "property sasl.password must be a text"),
             ("[cluster.a]", "unknown field `cluster`"),
             (&route("includes = []"), "line 4: unknown field `includes`, expected one of `source`, "),
-            (&route("on_delete = 'keep'"), "`rename`, `group-id`, `provenance`, `on-delete`, "),
+            (&route("on_delete = 'keep'"), "`rename`, `purpose`, `group-id`, `provenance`, `on-delete`, "),
             (&route("on-delete = 'drop'"), "line 4: unknown variant `drop`, expected one of `stop`, `keep`, `delete`"),
             (&route("acls = 'on'"), "line 4: invalid type: string \"on\", expected a boolean"),
             (&route("include = ['(']"), "pattern \"(\" is not a valid regular expression"),

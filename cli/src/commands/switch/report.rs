@@ -87,7 +87,7 @@ fn print_text(args: &SwitchArgs, reports: &[Report]) -> Result<(), Failure> {
         } else {
             checks.lines().for_each(output::note);
         }
-        report.print_notes();
+        report.print_notes(args);
         report.hints().iter().for_each(|hint| output::note(format!("{prefix}{hint}")));
         // The applications must not stop for one route while another one would be refused.
         if !(has_failure && matches!(report.ending, Ending::Ready)) {
@@ -114,7 +114,7 @@ fn print_json(args: &SwitchArgs, reports: &[Report]) -> Result<(), Failure> {
         if !args.dry_run {
             report.checks_text(args, reports.len()).lines().for_each(output::note);
         }
-        report.print_notes();
+        report.print_notes(args);
     }
     let has_result = |report: &&Report| !report.has_failed() || args.dry_run && report.reply.is_some();
     if args.name.is_none() {
@@ -230,9 +230,9 @@ impl Report {
         if route_count > 1 && !text.is_empty() { format!("route {}:\n{text}", route.name) } else { text }
     }
 
-    fn print_notes(&self) {
+    fn print_notes(&self, args: &SwitchArgs) {
         for note in self.reply.iter().flat_map(|reply| &reply.notes) {
-            output::note(format!("note: {note}"));
+            output::note(format!("note: {}{note}", self.prefix(args)));
         }
     }
 
@@ -289,7 +289,10 @@ impl Report {
                 } else {
                     String::new()
                 };
-                let verdict = self.readiness().map_or_else(|| "ready".to_owned(), readiness::verdict);
+                let verdict = self
+                    .readiness()
+                    .filter(|_| !route.is_feed())
+                    .map_or_else(|| "ready".to_owned(), readiness::verdict);
                 return Some(format!(
                     "{verdict}: nothing stops the {} to cluster {cluster}{topics}{exception}",
                     self.noun()

@@ -92,6 +92,11 @@ pub async fn routes(fleet: &Fleet, args: &SwitchArgs) -> Result<(Vec<Route>, Vec
         } else if route.is_feed() && !route.switched && route.switches.is_empty() && route.rolling_with.is_empty() {
             output::note(format!("note: route {} is a feed, and is left out; to switch it, name it", route.name));
             has_feeds = true;
+        } else if !route.way_back_of.is_empty() && route.copies_nothing() && route.switches.is_empty() {
+            let (name, original) = (&route.name, &route.way_back_of);
+            output::note(format!(
+                "note: route {name} has no topic, and is left out; to copy again, remove it and route {original}, and add that anew"
+            ));
         } else {
             meant.push(route.clone());
         }

@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn the_worst_check_decides_and_only_traffic_is_a_wait() {
-        let codes = [Code::UsersMissing, Code::RecordsInFlight, Code::CopyingWaits];
+        let codes = [Code::QuotasMissing, Code::RecordsInFlight, Code::CopyingWaits];
         let verdicts = [Verdict::Safe, Verdict::Warns, Verdict::WaitsForTraffic, Verdict::Refused];
         for (count, verdict) in verdicts.into_iter().enumerate() {
             let conditions = codes.map(|code| Condition::failed(code, "found", ""));

@@ -169,7 +169,7 @@ fn findings(group: &Group, plan: &SwitchPlan, outage: Option<&str>, unread_bound
         let remedy = "if they are a test, stop them first, so that the failover sets the group back";
         conditions.push(Condition::failed(Code::GroupsAhead, detail, remedy));
     } else if is_in_use {
-        conditions.push(in_use(group, ahead));
+        conditions.push(in_use(group, plan, ahead));
     } else if ahead > 0 && group.state != GroupState::Copying || group.has_own_state(GroupState::Ahead) {
         let detail = format!(
             "ahead at the target, and skips {} unless it has read that far there",
@@ -220,14 +220,18 @@ fn findings(group: &Group, plan: &SwitchPlan, outage: Option<&str>, unread_bound
     conditions
 }
 
-/// A group that has only been started at the target continues there without harm.
-fn in_use(group: &Group, ahead: u64) -> Condition {
+/// A group that has only been started at the target continues there without harm. But a test looks the same, so a planned
+/// switch asks for `group move` where that is the way to move.
+fn in_use(group: &Group, plan: &SwitchPlan, ahead: u64) -> Condition {
+    let is_doubted = group.is_replaceable && !plan.is_failover();
     let (code, detail) = if group.has_members && group.has_members_at_target {
         (Code::GroupsInUse, "has members in both clusters, which each process all records")
     } else if group.offsets.iter().any(|offset| offset.stored_offset < offset.target_offset) {
         (Code::GroupsInUse, "in use at the target, where it lacks progress that it has at the source")
-    } else if group.has_own_offsets && ahead > 0 {
+    } else if (group.has_own_offsets || is_doubted) && ahead > 0 {
         (Code::GroupsAhead, "has offsets of its own at the target, where the source's consumers would skip records")
+    } else if is_doubted {
+        (Code::GroupsInUse, "has members at the target, although it has not moved there")
     } else {
         return Condition::ok(Code::GroupsInUse, "runs at the target already");
     };

@@ -23,8 +23,6 @@ pub(super) struct Groups {
     pub target: ClusterName,
     /// Whether it is the planned end or cancel of a rolling switch.
     pub ends_rolling: bool,
-    /// Whether groups without members at the target get their translations, whoever has committed there.
-    replaces_offsets: bool,
 }
 
 /// A group that reads topics of the switch.
@@ -84,9 +82,9 @@ impl Observation {
         self.groups.iter().flat_map(|groups| &groups.all)
     }
 
-    /// See `Groups::replaces_offsets`.
-    pub fn replaces_offsets(&self) -> bool {
-        self.groups.as_ref().is_some_and(|groups| groups.replaces_offsets)
+    /// Those that get their translations, although somebody else has committed at the target.
+    pub fn replaced_groups(&self) -> BTreeSet<String> {
+        self.arriving_groups().filter(|group| group.is_replaced()).map(|group| group.name.clone()).collect()
     }
 
     fn arriving_groups(&self) -> impl Iterator<Item = &Group> {
@@ -176,7 +174,10 @@ impl Groups {
                 has_members: row.has_members_at_source,
                 has_members_at_target: row.has_members_at_target,
                 has_own_offsets: row.has_own_offsets,
-                is_replaceable: replaces_offsets && row.has_translations,
+                // A group that `group move` refuses can move only by being started at the target.
+                is_replaceable: replaces_offsets
+                    && row.has_translations
+                    && (plan.is_failover() || row.move_refusal.is_none()),
                 is_translated: row.is_translated,
                 stays_inexact: false,
                 moves_state: streams_applications.contains(row.name.as_str()),
@@ -200,7 +201,6 @@ impl Groups {
             source: route.settings.source.clone(),
             target: route.settings.target.clone(),
             ends_rolling: ends_rolling && !plan.is_failover(),
-            replaces_offsets,
         }
     }
 }

@@ -81,6 +81,8 @@ pub(super) struct Topics {
     pub behind: BTreeSet<TopicName>,
     /// Those of them that do not continue by themselves.
     pub waiting: BTreeSet<TopicName>,
+    /// Those of them that wait for their first copy.
+    pub uncopied: BTreeSet<TopicName>,
     /// Those of them that are paused, and are known to lack records.
     pub paused: BTreeSet<TopicName>,
     /// Those of them that are compacted, and wait for the recovery of stranded records.
@@ -167,6 +169,7 @@ impl Observation {
         let findings = [
             (&mut self.topics.behind, is_behind),
             (&mut self.topics.waiting, is_behind && (is_paused || reason.is_some())),
+            (&mut self.topics.uncopied, awaits_first_copy),
             (&mut self.topics.paused, is_paused && lag.current().is_some_and(|records| records > 0)),
             (&mut self.topics.shared, topic.has_foreign_records && !topic.is_rolling),
             (&mut self.topics.damaged, topic.has_lost_records),

@@ -176,6 +176,10 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
             let waiting = Condition::failed(Code::CopyingWaits, "waiting or paused", "see `replisome topic list`");
             conditions.push(waiting.about(names));
         }
+    } else if !topics.uncopied.is_empty() {
+        let waiting =
+            Condition::failed(Code::CopyingWaits, "nothing of it is copied yet", "see `replisome topic list`");
+        conditions.push(waiting.about(&topics.uncopied));
     }
     conditions.extend(lost_copies(observed));
     if conditions.is_empty() {

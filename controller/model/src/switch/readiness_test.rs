@@ -31,12 +31,12 @@ fn lines(progress: &RouteProgress, plan: &SwitchPlan, check: &str) -> Vec<String
 }
 
 #[test]
-fn a_sync_from_just_before_the_loss_of_the_source_leaves_the_groups_unknown() {
+fn a_failover_without_the_source_says_how_old_the_results_for_groups_are() {
     let plan = plan(true, &[]);
     let observed = Observation::of(&route(Lag::ZERO, vec![group("a", Synced, 50, 0)]), &plan);
     let lost = condition(Code::SourceReplaced, Unknown);
     let first = readiness(&observed, &[lost], &plan).into_iter().find(|found| found.name() == "groups").unwrap();
-    assert_eq!(first.text(), "unknown: the source cannot be checked");
+    assert_eq!(first.text(), "a: synced when the source last responded");
 }
 
 #[test]
@@ -124,11 +124,12 @@ fn only_the_target_can_stop_a_failover() {
         (Code::StrandedRecords, Failed, CheckResult::Stop, CheckResult::Accepted),
         (Code::StrandedRecords, Unknown, CheckResult::Wait, CheckResult::Accepted),
         (Code::SourceReaders, ConditionState::Ok, CheckResult::Ok, CheckResult::Warning),
-        (Code::UsersMissing, Failed, CheckResult::Warning, CheckResult::Warning),
+        (Code::UsersMissing, Failed, CheckResult::Stop, CheckResult::Accepted),
         (Code::UsersMissing, Unknown, CheckResult::Warning, CheckResult::Warning),
     ] {
         let result = |plan| result(code, state, plan);
         assert_eq!((result(plan(false, &[])), result(plan(true, &[]))), (usually, now), "{code} {state}");
-        assert!(result(plan(false, &[Risk::OtherCluster, Risk::StrandedRecords])) >= CheckResult::Accepted);
+        let accepted = result(plan(false, &[Risk::OtherCluster, Risk::StrandedRecords]));
+        assert!(accepted >= CheckResult::Accepted || code.rule().risk.is_none(), "{code} {state}");
     }
 }

@@ -52,7 +52,6 @@ pub use commands::beyond;
 pub use queries::active_cluster::NoActiveCluster;
 pub use queries::desired_state::DesiredState;
 pub use queries::direction::Direction;
-pub use queries::groups::OppositeRoute;
 pub use queries::invariants;
 pub use queries::phase::Phase;
 pub(crate) use queries::provenance_paths;

@@ -18,6 +18,7 @@ mod conflicts;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 mod flow;
+mod groups;
 mod index;
 mod neighbours;
 pub mod origins;
@@ -37,6 +38,7 @@ use crate::table::{Phase, Route, State};
 use origins::Origins;
 
 pub use flow::{ClusterTopic, Flow};
+pub use groups::OppositeRoute;
 pub use neighbours::{Link, OtherWriters, Relation, Writer};
 
 /// The flows of a table.

@@ -16,7 +16,8 @@ pub async fn upgrade(server: &Server, request: v1::UpgradeFormatRequest) -> Resu
     let handle = server.confirmed().await?.handle;
     let mut notes = Vec::new();
     if !handle.state().has_newest_format() {
-        let controllers = server.raft.controllers().await;
+        let mut controllers = server.raft.controllers().await;
+        controllers.retain(|one| one.id != server.raft.id());
         check_members(&controllers, &handle.state()).map_err(RequestError::Conflict)?;
         notes.push(format!("for a downgrade, each controller keeps format-{PREVIOUS}.backup in its data directory"));
     }

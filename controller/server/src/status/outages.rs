@@ -5,8 +5,8 @@
 //! | no route has a partition there | check its properties |
 //! | workers have reached it since the leader lost it | check the leader's network |
 //! | workers have neither done that nor given up | none yet |
-//! | it is a source | what a failover would lose, and the command |
-//! | it is a target, or its routes are switched | wait for it |
+//! | it is the source of a standby | what a failover would lose, and the command |
+//! | it is a target, or its routes are feeds or switched | wait for it |
 //!
 //! A cluster that refuses the login, or has invalid properties, has no outage. Its routes report that.
 
@@ -145,9 +145,12 @@ impl<'a> Outages<'a> {
         let mut by_target = BTreeMap::<&str, Vec<&Route>>::new();
         let mut switched = Vec::new();
         let mut incoming = Vec::new();
+        let mut feeds = Vec::new();
         for &route in &outage.routes {
             if route.switched {
                 switched.push(route);
+            } else if route.source == cluster && route.is_feed() && route.rolling_with.is_empty() {
+                feeds.push(route);
             } else if route.source == cluster {
                 by_target.entry(&route.target).or_default().push(route);
             } else {
@@ -183,6 +186,9 @@ impl<'a> Outages<'a> {
             let verb = if switched.len() == 1 { "is" } else { "are" };
             what.push(format!("{} {verb} already switched away from it", named(&switched)));
         }
+        if !feeds.is_empty() {
+            what.push(format!("{} cannot copy from it", named(&feeds)));
+        }
         if !incoming.is_empty() {
             let lag: Lag = incoming.iter().filter_map(|route| route.failover_loss()).map(|loss| loss.lag).sum();
             what.push(format!("{} cannot copy to it (lag: {lag})", named(&incoming)));
@@ -192,7 +198,7 @@ impl<'a> Outages<'a> {
         } else {
             remedy.push(format!("see {RUNBOOK}"));
         }
-        let is_needed = !by_target.is_empty() || !incoming.is_empty();
+        let is_needed = !by_target.is_empty() || !incoming.is_empty() || !feeds.is_empty();
         let code = if is_needed { Code::ClusterLost } else { Code::ClusterUnreachable };
         Condition::failed(code, what.join("; "), remedy.join("; "))
     }

@@ -160,3 +160,62 @@ fn a_member_from_before_the_failover_is_no_divergence() {
     member.wait_for(&sites.write(East, topic, 5));
     sites.wait_for_finding(group, &["groups-diverged"]);
 }
+
+#[scenario]
+fn a_test_that_still_runs_stops_a_planned_switch() {
+    let [topic, group] = ["lingering-orders", "lingering-billing"];
+    let sites = Sites::start();
+    let ids = sites.create_topic(West, topic, 1, 35);
+    sites.set_offset(West, group, topic, 30);
+    add_route(&sites, "r", topic);
+    sites.wait_for_offset(East, group, topic, Some(30));
+    let member = sites.start_member(East, group, topic);
+    member.wait_for(&ids[30..]);
+    sites.wait_for_offset(East, group, topic, Some(35));
+    sites.expect("route switch r", 4, &[group, "group move", "--accept groups-ahead"]);
+    member.stop();
+    sites.ok("route switch r");
+    assert_eq!(sites.unread(East, group, topic), ids[30..]);
+}
+
+#[scenario]
+fn an_idle_member_at_the_standby_does_not_freeze_the_translation() {
+    let [topic, group] = ["dozing-orders", "dozing-billing"];
+    let sites = Sites::start();
+    sites.create_topic(West, topic, 1, 100);
+    sites.create_topic(East, "dozing_other", 1, 0);
+    sites.set_offset(West, group, topic, 20);
+    add_route(&sites, "r", topic);
+    sites.wait_for_offset(East, group, topic, Some(20));
+    let member = sites.start_member(East, group, "dozing_other");
+    sites.wait_for_finding(group, &["groups-in-use"]);
+    sites.set_offset(West, group, topic, 95);
+    wait_for_value("the translation", &json!(95), || {
+        sites.json(&format!("group describe --route r {group}"))["offsets"][0]["target_offset"].take()
+    });
+    sites.proxy(West).set_down(true);
+    member.stop();
+    sites.ok("route failover r");
+    assert_eq!(sites.offset(East, group, topic), Some(95));
+}
+
+#[scenario]
+fn a_test_commit_does_not_hide_the_records_that_a_group_would_miss() {
+    let [topic, group] = ["masked-orders", "masked-billing"];
+    let sites = Sites::start();
+    sites.create_topic(West, topic, 1, 10);
+    sites.set_offset(West, group, topic, 2);
+    sites.ok(&format!("route add r --source west --target east --include {topic} --start latest"));
+    sites.fleet.wait_until_copying(1);
+    sites.write_and_wait(West, topic, 5);
+    sites.wait_for_offset(East, group, topic, Some(0));
+    sites.set_offset(East, group, topic, 3);
+    wait_for_value("the state", &json!("ahead"), || {
+        sites.json(&format!("group describe --route r {group}"))["state"].take()
+    });
+    let readiness = sites.json("route describe r")["readiness"].take();
+    assert!(
+        readiness["state"] == "not-ready" && readiness["codes"].to_string().contains("unread-records"),
+        "{readiness}"
+    );
+}

@@ -362,10 +362,11 @@ impl GroupStatus {
         self.has_diverged() && self.has_translations() && !self.has_members_at(Side::Target)
     }
 
-    /// Whether all that it has committed at home is translated. A more severe state hides `Copying`.
+    /// Whether all its commits at home are translated, and nothing runs at its standby. A more severe state hides `Copying`.
     pub fn is_translated(&self) -> bool {
         self.positions.iter().all(|position| position.is_copied)
             && self.running[self.home] != Some(Running::Transaction)
+            && self.running[self.home.other()].is_none()
     }
 
     pub fn is_held(&self) -> bool {

@@ -21,7 +21,7 @@ use super::commit::stop::StopCheck;
 use super::decide::Context;
 use super::group::Group;
 use super::memory::{Memory, OffsetsByGroup};
-use super::moves::requests::RouteMoves;
+use super::move_requests::RouteMoves;
 use super::read::limits::SharedLogs;
 use super::read::positions::Requests;
 use super::read::quiet::Reports;

@@ -20,7 +20,7 @@ use super::decide::translations::{self, Pace};
 use super::homes::{Homes, Syncs};
 use super::memory::age::Ages;
 use super::memory::{Memory, OffsetsByGroup};
-use super::moves::requests::{MoveRequests, RouteMoves};
+use super::move_requests::{MoveRequests, RouteMoves};
 use super::read::source_offsets;
 use super::shared::SharedTopics;
 use super::status::{GroupStatus, SyncResult};

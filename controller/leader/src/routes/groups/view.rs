@@ -7,9 +7,10 @@ use common::by_side::BySide;
 use common::config::{ClusterConfig, Engine, NameFilter};
 use common::ids::{ClusterName, Partition, Revision, RouteName, TopicId, TopicName, TopicPartition};
 use common::reason::Side;
+use common::route_options::Purpose;
 use logs::translation::flows::Flows;
-use model::table::{HomeCause, OppositeRoute, Phase, RollingRole, Route, State, Synced, Topic};
-use model::topology::{ClusterTopic, Flow, Link, Topology};
+use model::table::{HomeCause, Phase, RollingRole, Route, State, Synced, Topic};
+use model::topology::{ClusterTopic, Flow, Link, OppositeRoute, Topology};
 
 use crate::driver::{Incarnation, current_route};
 use crate::routes::readers::ReplicatorGroups;
@@ -314,12 +315,11 @@ impl Unnamed {
 }
 
 /// Whether a flow keeps only named groups, because another one brings other records into its target. A group there with
-/// the name of one at a source is then rarely the same application. Only a feed from before 0.7.0 keeps the others too.
+/// the name of one at a source is then rarely the same application. Only a route from before 0.7.0 keeps the others too.
 fn needs_names(state: &State, flow: &Flow, other: &Flow) -> bool {
-    other.phase.is_active()
-        && !other.is_parallel_to(flow)
-        && state.routes()[&flow.route].settings.has_unnamed_groups()
-        && !state.is_feed(&flow.route)
+    let settings = &state.routes()[&flow.route].settings;
+    let is_unnamed_standby = settings.has_unnamed_groups() && settings.options.purpose == Purpose::Standby;
+    is_unnamed_standby && other.phase.is_active() && !other.is_parallel_to(flow)
 }
 
 impl SyncedTopic {

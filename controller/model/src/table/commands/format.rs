@@ -1,5 +1,8 @@
 //! Enables a data format. Until the newest one is enabled, an upgraded fleet can be downgraded again.
 
+use common::protection::Protection;
+use common::route_options::Purpose;
+
 use crate::table::rows::State;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
 use crate::table::types::feature::Feature;
@@ -22,9 +25,13 @@ impl State {
 
     /// Each route keeps the purpose that it has now, and all its groups.
     fn store_purposes(&mut self) {
-        for (name, purpose) in self.purposes() {
+        for (name, purpose, is_shared) in self.purposes() {
             let mut settings = self.routes[&name].settings.clone();
             settings.options.purpose = purpose;
+            if purpose == Purpose::Standby && is_shared {
+                // Its pattern for all groups now names them, because a shared topic keeps no others.
+                settings.chosen.remove(&Protection::Groups);
+            }
             self.routes.update(&name, settings, self.routes[&name].incarnation);
         }
     }

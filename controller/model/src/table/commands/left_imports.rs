@@ -64,9 +64,10 @@ mod tests {
     use crate::table::stored::{NEWEST, decode_commands, encode_commands};
 
     fn importing(mut state: State) -> State {
-        let mut to = settings();
+        let from = state.routes()[&route(0)].settings.clone();
+        let mut to = from.clone();
         to.options.schemas = Schemas::Copy;
-        done(&mut state, Command::UpdateRoute { route: route(0), from: settings(), to, unmatched: Default::default() });
+        done(&mut state, Command::UpdateRoute { route: route(0), from, to, unmatched: Default::default() });
         state
     }
 

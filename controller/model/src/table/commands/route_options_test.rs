@@ -69,7 +69,7 @@ fn the_audit_event_has_the_options_that_are_set() {
 }
 
 #[test]
-fn only_the_rate_limit_and_the_fence_restart_no_partition() {
+fn only_the_purpose_the_rate_limit_and_the_fence_restart_no_partition() {
     for option in EXTENDED_OPTIONS {
         let mut state = fleet();
         let route = route(1);
@@ -78,7 +78,7 @@ fn only_the_rate_limit_and_the_fence_restart_no_partition() {
         done(&mut state, add_route(&[]));
         let before = state.routes()[&route].incarnation;
         done(&mut state, Command::UpdateRoute { route: route.clone(), from, to, unmatched: Default::default() });
-        let is_exempt = ["rate_limit", "fence", "fleet_principal"].contains(&option.name);
+        let is_exempt = ["purpose", "rate_limit", "fence", "fleet_principal"].contains(&option.name);
         assert_eq!(state.routes()[&route].incarnation == before, is_exempt, "{}", option.name);
     }
 }

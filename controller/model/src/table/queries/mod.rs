@@ -5,7 +5,7 @@ mod batch_filters;
 pub mod desired_state;
 pub mod direction;
 mod group_ids;
-pub mod groups;
+mod groups;
 mod handovers;
 pub mod invariants;
 mod known_clusters;

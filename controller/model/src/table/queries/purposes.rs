@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::RouteName;
 use common::route_options::Purpose;
 
-use crate::table::rows::State;
+use crate::table::rows::{Route, State};
 
 struct SharingRoutes(BTreeSet<RouteName>);
 
@@ -28,11 +28,15 @@ impl State {
         self.derived((), || self.sharing_routes()).0.contains(name)
     }
 
-    /// Those of the routes that have not stored one.
-    pub(in crate::table) fn purposes(&self) -> Vec<(RouteName, Purpose)> {
+    /// Those of the routes that have not stored one, each with whether it shares a target topic.
+    pub(in crate::table) fn purposes(&self) -> Vec<(RouteName, Purpose, bool)> {
         let SharingRoutes(sharing) = self.sharing_routes();
         let routes = self.routes.iter().filter(|(_, route)| route.settings.options.purpose == Purpose::Auto);
-        routes.map(|(name, route)| (name.clone(), route.settings.implied_purpose(sharing.contains(name)))).collect()
+        let purpose = |(name, route): (&RouteName, &Route)| {
+            let is_shared = sharing.contains(name);
+            (name.clone(), route.settings.implied_purpose(is_shared), is_shared)
+        };
+        routes.map(purpose).collect()
     }
 
     /// In one pass over the topics, because a fleet can have hundreds of routes into one cluster.

@@ -121,9 +121,11 @@ impl State {
         self.incarnation
     }
 
-    /// Whether the fleet has ever been restored from a backup.
-    pub fn was_restored(&self) -> bool {
-        self.incarnation != FleetIncarnation::default()
+    /// Whether the fleet was restored from a backup, and the source of this route has not responded since.
+    pub fn lacks_source_since_restore(&self, route: &Route) -> bool {
+        // A restore sets the incarnation to its time.
+        let seen_ms = route.source_seen.and_then(|seen| u64::try_from(seen.at_ms).ok());
+        self.incarnation != FleetIncarnation::default() && seen_ms < Some(self.incarnation.0)
     }
 
     /// Whether a route has copied between the topics with these ids, and no longer does.

@@ -8,6 +8,7 @@ mod consistent;
 mod defaults;
 pub(crate) mod engines;
 mod group;
+mod kept_offsets;
 mod path_change;
 pub(crate) mod plan;
 pub(crate) mod positions;

@@ -101,7 +101,7 @@ pub fn check_repeated(
         return Ok(());
     }
     Err(RequestError::Conflict(format!(
-        "route {route} exists with other settings: {}; to change them: {}",
+        "route {route} exists with other settings: {}; to change them, add those flags to {}",
         differences.join("; "),
         command!("replisome route update {}", route)
     )))
@@ -201,7 +201,8 @@ pub fn updated(
 /// Notes on the patterns that an update drops by replacing a list. An emptied list gets no note, because that takes an
 /// explicit request.
 pub fn dropped_pattern_notes(from: &RouteSettings, to: &RouteSettings) -> Vec<String> {
-    let old_groups = from.groups.clone().unwrap_or_default();
+    let mut old_groups = from.groups.clone().unwrap_or_default();
+    old_groups.include.retain(|_| from.names_groups());
     let new_groups = to.groups.clone().unwrap_or_default();
     let mut notes = Vec::new();
     for (flag, old_patterns, new_patterns) in [

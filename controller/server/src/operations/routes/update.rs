@@ -6,7 +6,7 @@ use common::by_side::BySide;
 use common::command;
 use common::config::{ClusterConfig, RouteSettings, TOPIC};
 use common::ids::{RouteName, TopicName};
-use common::plural::counted_with;
+use common::plural::{counted_with, listed};
 use common::protection::Protection;
 use common::route_options::Purpose;
 use leader::base::errors::RequestError;
@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use super::checks::{admit, compare, covered, unserved};
 use super::engines::{self, TargetTopics};
+use super::kept_offsets::KeptOffsets;
 use super::{conflicts, consistent, defaults, path_change, purpose, record_options, recover, rolling_limits, settings};
 use crate::base::{Server, parse};
 use crate::operations::fence;
@@ -46,6 +47,16 @@ pub async fn update(server: &Server, request: v1::UpdateRouteRequest) -> Result<
         coverage = summary;
     }
     let mut reply = path_change::propose(server, context, command.clone(), notes).await?;
+    if let Command::UpdateRoute { route, from, to, .. } = &command
+        && (from.options.purpose, to.options.purpose) == (Purpose::Standby, Purpose::Feed)
+        && to.groups.is_none()
+    {
+        let kept = KeptOffsets::of(&checker.handle.state(), route);
+        let target = lookup::cluster(&checker.handle.state(), &to.target)?;
+        if let Some(kept) = kept {
+            reply.notes.push(kept.delete(server, target).await);
+        }
+    }
     if let Command::UpdateRoute { route, from, to, .. } = &command
         && !to.options.consistent
     {
@@ -95,6 +106,12 @@ pub async fn check_update(server: &Server, request: v1::UpdateRouteRequest) -> R
         notes.extend(more);
     }
     let choices = defaults::choose(&mut to, &open, &clusters);
+    if let Some(groups) = from.groups.as_ref().filter(|groups| !groups.exclude.is_empty() && to.groups.is_none()) {
+        let patterns = listed(groups.exclude.iter().map(|pattern| format!("'{pattern}'")));
+        notes.push(format!(
+            "a route without groups has no --exclude-groups; if it gets groups again, repeat {patterns}"
+        ));
+    }
     let to = settings::checked(to.marked())?;
     settings::check_engine(&route, &to)?;
     let to = purpose::storable(&handle.state(), to, has_purpose, |state| state.has_shared_target(&route))?;

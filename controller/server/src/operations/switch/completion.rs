@@ -168,9 +168,8 @@ impl Execution<'_> {
             observed.lag = Lag::UNKNOWN;
             notes.push("the earlier switch is adopted; the reverse route and all groups keep their offsets".into());
         } else {
-            if self.switch.plan.is_failover() || observed.replaces_offsets() {
-                notes.extend(groups::hand_over(&checker, route, &self.switch).await?.map_err(Obstacle::WaitingFor)?);
-            }
+            let handed_over = groups::hand_over(&checker, route, &self.switch, observed.replaced_groups()).await?;
+            notes.extend(handed_over.map_err(Obstacle::WaitingFor)?);
             self.commit_offsets_of_cut().await?;
         }
         let moved_groups = MovedGroups::of(handle, route, &self.switch.plan, observed);

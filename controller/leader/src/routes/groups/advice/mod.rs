@@ -44,7 +44,7 @@ fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
     let target = homes.cluster(Side::Target);
     let at_source = || sync.groups.iter().filter(|group| group.home == Side::Source);
 
-    let held = at_source().filter(|group| group.is_held() && !group.has_diverged());
+    let held = at_source().filter(|group| group.is_held() && (!group.has_diverged() || group.is_replaced_at_switch()));
     let detail = format!(
         "groups stay before records that another producer has written at cluster {target}, and would read all later \
          copies again"
@@ -52,9 +52,8 @@ fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
     conditions.extend(about(homes, Code::GroupsHeld, &detail, held, |group| homes.remedy_if_held(group)));
 
     // A group that runs at the target has read further than the source knows.
-    let unread =
-        at_source().filter(|group| group.state != GroupState::InUse && !group.is_left_alone && group.missing() > 0);
-    let unread = Vec::from_iter(unread);
+    let moves = |it: &GroupStatus| it.state != GroupState::InUse && !it.is_left_alone || it.is_replaced_at_switch();
+    let unread = Vec::from_iter(at_source().filter(|group| moves(group) && group.missing() > 0));
     let abandoned = unread.iter().filter(|group| !group.has_members_at(Side::Source)).map(|group| &group.name);
     let abandoned = Vec::from_iter(abandoned);
     let mut remedy = format!("for details: {}", command!("replisome group list --route {}", homes.name));
@@ -123,7 +122,8 @@ fn diverged(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Vec<Condition> 
     let groups = sync.groups.iter().filter(|group| group.home == home);
     if home == Side::Source && homes.route.settings.has_unnamed_groups() {
         let groups = groups.filter(|group| group.has_diverged() || group.skipped_at_standby > 0);
-        let detail = "groups have members or offsets of their own at the target, which the route leaves alone";
+        let detail =
+            "groups have members or offsets of their own at the target, which a switch replaces unless they run";
         let remedy = |group: &GroupStatus| homes.remedy_if_diverged(group);
         return Vec::from_iter(about(homes, Code::GroupsInUse, detail, groups, remedy));
     }
@@ -168,8 +168,7 @@ impl Homes<'_> {
                 let skipped = counted(grouped(group.skipped_at_standby), "offset");
                 let reset = command!("kafka-consumer-groups --bootstrap-server TARGET --group {}", group.name);
                 let reset = reset.and("--reset-offsets --to-earliest --all-topics --execute");
-                repair +=
-                    &format!("; it has started after {skipped} that it has never read there; to read them: {reset}");
+                repair += &format!(", and because it has skipped {skipped} there, stop it and run: {reset}");
             }
         }
         if self.refusal(group).is_some() {

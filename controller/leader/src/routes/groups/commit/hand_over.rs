@@ -22,15 +22,16 @@ use crate::routes::groups::status::Position;
 use crate::{Checker, LeaderHandle};
 
 /// Call it when the table has the cutovers, and before the routes change. Returns notes. The inner error says why a planned
-/// switch must wait; nothing at the target stops a failover.
+/// switch must wait; nothing at the target stops a failover. A planned switch changes only the groups that it has `checked`.
 pub async fn hand_over(
     checker: &Checker,
     route: &RouteName,
     switch: &Switch,
+    checked: BTreeSet<String>,
 ) -> Result<Result<Vec<String>, String>, RequestError> {
     let handle = &checker.handle;
     let (name, cutovers) = (route.clone(), switch.clone());
-    let candidates = checker.read_table(move |handle| Candidates::of(handle, &name, &cutovers)).await;
+    let candidates = checker.read_table(move |handle| Candidates::of(handle, &name, &cutovers, &checked)).await;
     let Some(candidates) = candidates.filter(|candidates| !candidates.groups.is_empty()) else {
         return Ok(Ok(Vec::new()));
     };
@@ -52,17 +53,15 @@ pub async fn hand_over(
                     "a test or another tool had committed for these groups at cluster {cluster}, so they are set to their last translated offsets"
                 )
             }
-            Ok(Outcome::Stale) => format!(
-                "these groups have committed at cluster {cluster} since the last sync, and keep those offsets; they are stale, so records can be repeated or skipped"
-            ),
-            Err(error) if error.kind == ErrorKind::GroupHasMembers => format!(
-                "these groups have members at cluster {cluster} and keep their offsets, which are stale unless they belong there; \
-                 if those are a test, stop it, and reset the group with kafka-consumer-groups to {}",
-                error.text
-            ),
-            Err(error) if switch.plan.is_planned() => {
-                return Ok(Err(format!("group {group} has not got its offsets at cluster {cluster}: {error}")));
+            _ if switch.plan.is_planned() => {
+                let why =
+                    outcome.err().map_or_else(|| "somebody else uses it there".to_owned(), |error| error.to_string());
+                return Ok(Err(format!("group {group} has not got its offsets at cluster {cluster}: {why}")));
             }
+            Ok(Outcome::Stale(why, offsets)) => format!(
+                "these groups {why} at cluster {cluster} and keep their offsets, which are stale unless they belong there; \
+                 if that is a test, stop it, and reset the group with kafka-consumer-groups to {offsets}"
+            ),
             Err(error) => format!(
                 "if somebody else has committed for these groups at cluster {cluster}, their offsets are stale ({error}); check with {}",
                 command!("kafka-consumer-groups --bootstrap-server TARGET --describe --group GROUP")
@@ -81,10 +80,11 @@ pub async fn hand_over(
 
 enum Outcome {
     Replaced,
-    Stale,
+    /// What the group has done, and the offsets that it should have.
+    Stale(&'static str, String),
 }
 
-/// By group. The error for a group with members lists the offsets that it should have.
+/// By group.
 type Outcomes = BTreeMap<String, Result<Outcome, Error>>;
 
 struct Candidates {
@@ -93,6 +93,7 @@ struct Candidates {
     partitions: BTreeSet<TopicPartition>,
     /// Whether each commit of the route has metadata.
     signs_commits: bool,
+    is_planned: bool,
 }
 
 #[derive(Default)]
@@ -105,7 +106,7 @@ struct Candidate {
 }
 
 impl Candidates {
-    fn of(handle: &LeaderHandle, name: &RouteName, switch: &Switch) -> Option<Self> {
+    fn of(handle: &LeaderHandle, name: &RouteName, switch: &Switch, checked: &BTreeSet<String>) -> Option<Self> {
         let sync = handle.groups_of(name).unwrap_or_default();
         let state = handle.state();
         let route = state.routes().get(name)?;
@@ -116,21 +117,26 @@ impl Candidates {
         }
         let mut all = BTreeMap::from_iter(&route.synced.translations);
         all.extend(sync.translations.iter());
-        all.retain(|group, translations| {
-            (translations.is_in_use || switch.plan.is_failover())
+        all.retain(|group, _| {
+            (checked.contains(*group) || switch.plan.is_failover())
                 && !route.groups_at_target.contains_key(*group)
                 && route.selects_group(group)
         });
         let candidate = |(group, translations): (&String, &Translations)| {
             let positions = sync.group(group).filter(|_| translations.is_in_use).map(|status| status.positions.clone());
-            let is_dated = state.was_restored() && !sync.translations.contains_key(group);
+            let is_dated = state.lacks_source_since_restore(route) && !sync.translations.contains_key(group);
             (
                 group.clone(),
                 Candidate { translations: translations.clone(), positions: positions.unwrap_or_default(), is_dated },
             )
         };
         let signs_commits = route.settings.has_unnamed_groups() && !route.settings.options.rewind_groups;
-        Some(Self { groups: all.into_iter().map(candidate).collect(), partitions, signs_commits })
+        Some(Self {
+            groups: all.into_iter().map(candidate).collect(),
+            partitions,
+            signs_commits,
+            is_planned: switch.plan.is_planned(),
+        })
     }
 
     /// Returns the groups that are worth a note. Blocks.
@@ -140,8 +146,10 @@ impl Candidates {
         let mut commits = Vec::new();
         for ((name, group), current) in self.groups.iter().zip(admin.offsets_of_groups(&names)?) {
             match current.map(|current| self.decide(group, &current)) {
-                Ok((offsets, is_stale)) => {
-                    outcomes.extend(is_stale.then(|| (name.clone(), Ok(Outcome::Stale))));
+                Ok((offsets, stale)) => {
+                    if !stale.is_empty() {
+                        outcomes.insert(name.clone(), Ok(Outcome::Stale("have just committed", describe(&stale))));
+                    }
                     commits.extend((!offsets.is_empty()).then(|| (name.clone(), offsets)));
                 }
                 Err(error) => _ = outcomes.insert(name.clone(), Err(error)),
@@ -161,53 +169,49 @@ impl Candidates {
         // The broker refuses a group that has members.
         let results = admin.set_offsets_of_groups(&commits)?;
         for ((name, offsets), result) in commits.into_iter().zip(results) {
-            let Err(mut error) = result else {
-                outcomes.entry(name).or_insert(Ok(Outcome::Replaced));
-                continue;
-            };
-            if error.kind == ErrorKind::GroupHasMembers {
-                let offsets =
-                    offsets.iter().map(|(partition, offset)| format!("offset {} of {partition}", offset.next_offset.0));
-                error = Error::new(error.kind, listed(offsets));
+            match result {
+                Ok(()) => _ = outcomes.entry(name).or_insert(Ok(Outcome::Replaced)),
+                Err(error) if error.kind == ErrorKind::GroupHasMembers => {
+                    outcomes.insert(name, Ok(Outcome::Stale("have members", describe(&offsets))));
+                }
+                Err(error) => _ = outcomes.insert(name, Err(error)),
             }
-            outcomes.insert(name, Err(error));
         }
         Ok(outcomes)
     }
 
-    /// The commits for a group, and whether it keeps an offset that does not continue its translation.
-    fn decide(&self, group: &Candidate, current: &GroupOffsets) -> (GroupOffsets, bool) {
+    /// The commits for a group, and those that it lacks because it keeps an offset that does not continue its translation.
+    fn decide(&self, group: &Candidate, current: &GroupOffsets) -> (GroupOffsets, GroupOffsets) {
         let Candidate { translations, positions, is_dated } = group;
         let current = BTreeMap::from_iter(current.iter().map(|(partition, offset)| (partition, offset)));
         let exact = BTreeMap::from_iter(positions.iter().filter(|one| one.is_exact).map(|one| (&one.target, one)));
-        let mut commits = GroupOffsets::new();
-        let mut is_stale = false;
+        let (mut commits, mut stale) = (GroupOffsets::new(), GroupOffsets::new());
         for partition in translations.offsets.keys().flat_map(|topic| self.partitions_of(topic)) {
             let translated = translations.offset(partition).unwrap_or(0);
             let seen = translations.offset_at_target(partition);
-            let is_replaced = match current.get(partition) {
-                None => translated > 0 || exact.contains_key(partition),
-                Some(offset) if offset.next_offset.0 == translated => false,
-                Some(offset) => {
+            let offsets = match current.get(partition) {
+                None if translated > 0 || exact.contains_key(partition) => &mut commits,
+                Some(GroupOffset { next_offset: NextOffset(next), leader_epoch, metadata }) if *next != translated => {
                     // Consumers commit a leader epoch, and routes do not.
-                    let is_of_consumer =
-                        offset.leader_epoch.is_some() || self.signs_commits && offset.metadata.is_empty();
-                    let is_earlier =
-                        seen.is_none_or(|seen| seen == offset.next_offset.0) || *is_dated && is_of_consumer;
-                    is_stale |= !is_earlier && (seen > Some(translated) || offset.next_offset.0 < translated);
-                    is_earlier
+                    let is_of_consumer = leader_epoch.is_some() || self.signs_commits && metadata.is_empty();
+                    if seen.is_none_or(|seen| seen == *next) || *is_dated && is_of_consumer {
+                        &mut commits
+                    } else if self.is_planned || seen > Some(translated) || *next < translated {
+                        &mut stale
+                    } else {
+                        continue;
+                    }
                 }
+                _ => continue,
             };
-            if is_replaced {
-                let position = exact.get(partition).filter(|one| one.next_at_target == Some(translated));
-                let metadata = position.map(|one| one.metadata.clone()).unwrap_or_default();
-                commits.push((
-                    partition.clone(),
-                    GroupOffset { next_offset: NextOffset(translated), leader_epoch: None, metadata },
-                ));
-            }
+            let position = exact.get(partition).filter(|one| one.next_at_target == Some(translated));
+            let metadata = position.map(|one| one.metadata.clone()).unwrap_or_default();
+            offsets.push((
+                partition.clone(),
+                GroupOffset { next_offset: NextOffset(translated), leader_epoch: None, metadata },
+            ));
         }
-        (commits, is_stale)
+        (commits, stale)
     }
 
     fn partitions_of(&self, topic: &TopicName) -> impl Iterator<Item = &TopicPartition> {
@@ -215,6 +219,10 @@ impl Candidates {
             TopicPartition::new(topic.clone(), Partition(0))..=TopicPartition::new(topic.clone(), Partition(u32::MAX)),
         )
     }
+}
+
+fn describe(offsets: &GroupOffsets) -> String {
+    listed(offsets.iter().map(|(partition, offset)| format!("offset {} of {partition}", offset.next_offset.0)))
 }
 
 #[cfg(test)]
@@ -226,8 +234,12 @@ mod tests {
     #[test]
     fn only_commits_from_before_the_loss_of_the_source_are_replaced() {
         let partition = Position::translated(0, 0).target;
-        let candidates =
-            Candidates { groups: BTreeMap::new(), partitions: [partition.clone()].into(), signs_commits: false };
+        let candidates = Candidates {
+            groups: BTreeMap::new(),
+            partitions: [partition.clone()].into(),
+            signs_commits: false,
+            is_planned: false,
+        };
         for (case, seen, next, leader_epoch, is_dated, is_replaced, is_stale) in [
             ("a test that has read on", Some(100), 100, None, false, true, false),
             ("a test that production has overtaken", Some(20), 20, Some(0), false, true, false),
@@ -244,7 +256,7 @@ mod tests {
             let group = Candidate { translations, is_dated, ..Candidate::default() };
             let (commits, stale) = candidates.decide(&group, &vec![(partition.clone(), offset)]);
             assert_eq!(
-                (commits.first().map(|(_, offset)| offset.next_offset.0), stale),
+                (commits.first().map(|(_, offset)| offset.next_offset.0), !stale.is_empty()),
                 (is_replaced.then_some(30), is_stale),
                 "{case}"
             );

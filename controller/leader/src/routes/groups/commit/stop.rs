@@ -16,7 +16,7 @@ use tracing::info;
 
 use crate::clusters::Cluster;
 use crate::routes::groups::group::Group;
-use crate::routes::groups::moves::requests::RouteMoves;
+use crate::routes::groups::move_requests::RouteMoves;
 use crate::routes::groups::status::{GroupState, GroupStatus, Running};
 use crate::routes::groups::view::GroupsView;
 

@@ -23,8 +23,8 @@ use model::table::{Command, HomeCause, SyncChange};
 use self::offsets::{CommitPlan, Commits, Rules, Standby, is_signed};
 use super::group::{Group, Lead};
 use super::memory::Author;
+use super::move_requests::RouteMoves;
 use super::moves::MoveOptions;
-use super::moves::requests::RouteMoves;
 use super::status::{GroupState, Position, Standing};
 use super::view::GroupsView;
 

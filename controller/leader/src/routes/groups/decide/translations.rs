@@ -47,12 +47,10 @@ fn translations_of(group: &GroupStatus, last: Option<&Translations>) -> Translat
     for position @ Position { target, committed_at_target, next_at_target, .. } in &group.positions {
         let last = last.and_then(|last| last.offset(target));
         let offset = match position.standing {
-            Standing::Follows | Standing::Presumed { .. } => committed_at_target.or(*next_at_target),
-            // A comparison that has reached its limit can be far too early.
-            Standing::Ahead | Standing::SetBack => {
-                position.translated_until.and(*next_at_target).or(last).or(*next_at_target)
-            }
+            Standing::Follows | Standing::Presumed { .. } if !has_members => committed_at_target.or(*next_at_target),
             Standing::Unknown => last.or(*committed_at_target),
+            // A comparison that has reached its limit can be far too early.
+            _ => position.translated_until.and(*next_at_target).or(last).or(*next_at_target),
         };
         translations.set(target, offset.unwrap_or(0));
     }

@@ -13,7 +13,6 @@
 
 #[cfg(test)]
 mod moves_test;
-pub(crate) mod requests;
 mod texts;
 
 use std::collections::BTreeSet;

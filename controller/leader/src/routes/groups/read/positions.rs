@@ -18,8 +18,8 @@ use model::table::Risk;
 use crate::clusters::Cluster;
 use crate::routes::groups::group::{Group, Lead};
 use crate::routes::groups::memory::Author;
+use crate::routes::groups::move_requests::RouteMoves;
 use crate::routes::groups::moves::MoveOptions;
-use crate::routes::groups::moves::requests::RouteMoves;
 use crate::routes::groups::status::{GroupState, Position, RereadReason};
 use crate::routes::groups::view::GroupsView;
 

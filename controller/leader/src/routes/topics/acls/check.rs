@@ -184,8 +184,11 @@ fn compare_at(
     // Without the ACLs or the groups, more users count as needed, and the permissions are unknown.
     let groups = source.groups.as_ref().ok();
     let read_by = |group: &str| groups.and_then(|groups| groups.get(group)).into_iter().flatten();
+    let is_reader = |group: &str| read_by(group).any(|topic| topics.contains_key(topic));
+    let unrelated = groups.into_iter().flatten().filter(|(group, read)| !read.is_empty() && !is_reader(group));
     let names = Names::new(settings, topics.iter(), groups.into_iter().flat_map(SourceGroups::keys), acls)
-        .with_readers(settings, |group| read_by(group).any(|topic| topics.contains_key(topic)));
+        .with_readers(settings, is_reader)
+        .with_unrelated(unrelated.map(|(group, _)| group.clone()));
     vec![
         lacking(moment, settings, &names, source, target).unwrap_or_else(|why| {
             Condition::unknown(Code::AclsMissing, format_args!("the target may lack permissions: {why}"))

@@ -17,6 +17,7 @@ pub(crate) struct Names {
     groups: BTreeMap<String, String>,
     /// The group in which the route commits its offsets.
     route_group: String,
+    unrelated: BTreeSet<String>,
 }
 
 impl Names {
@@ -39,6 +40,7 @@ impl Names {
             topics: topics.map(|(topic, target)| (topic.to_string(), target.to_string())).collect(),
             groups: selected.map(|group| (group.clone(), group.clone())).collect(),
             route_group: settings.group.clone(),
+            unrelated: BTreeSet::new(),
         }
     }
 
@@ -50,6 +52,11 @@ impl Names {
         self
     }
 
+    /// The groups that are known to read only other topics need no ACLs at the target.
+    pub fn with_unrelated(self, groups: impl Iterator<Item = String>) -> Self {
+        Self { unrelated: groups.collect(), ..self }
+    }
+
     pub fn groups(&self) -> impl Iterator<Item = &String> {
         self.groups.keys()
     }
@@ -57,7 +64,7 @@ impl Names {
     /// The same from the view of the other cluster.
     pub fn reversed(&self) -> Self {
         let topics = self.topics.iter().map(|(here, there)| (there.clone(), here.clone())).collect();
-        Self { topics, groups: self.groups.clone(), route_group: self.route_group.clone() }
+        Self { topics, ..self.clone() }
     }
 
     /// The ACLs for the other cluster, each with the ACL that it follows. A prefix stays one if the other name ends with this one. Other
@@ -94,6 +101,7 @@ impl Names {
                 && (acl.name.starts_with(ROUTE_GROUP_PREFIX) || acl.name == self.route_group);
             acl.resource != Resource::Topic
                 && !is_own
+                && !(acl.resource == Resource::Group && !acl.is_prefix && self.unrelated.contains(&acl.name))
                 && !followed.contains(acl)
                 && is_among(&acl.principal, &principals)
         });

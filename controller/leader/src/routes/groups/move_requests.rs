@@ -15,8 +15,8 @@ use common::ids::RouteName;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::MoveOptions;
-use crate::routes::groups::status::SyncResult;
+use super::moves::MoveOptions;
+use super::status::SyncResult;
 
 /// The error says why the groups of a route are not completely known.
 pub type MoveSyncs = BTreeMap<RouteName, Result<SyncResult, String>>;
