@@ -231,6 +231,9 @@ fn the_last_step_of_an_upgrade_keeps_all_routes_and_leaves_a_backup_if_the_forma
     let asks_for_it = || fleet.json(&["status"])["notes"].to_string().contains("controller upgrade-format");
     let has_new_format = NEWEST > PREVIOUS;
     assert_eq!(asks_for_it(), has_new_format);
+    wait_for("the sessions of the old workers to end", || {
+        fleet.json(&["worker", "list"]).as_array().expect("rows").iter().all(|worker| worker["state"] == "lost")
+    });
     let output = fleet.run(&["controller", "upgrade-format"]);
     assert!(output.status.success() && !asks_for_it(), "{output:?}");
     assert_lists_the_same(&fleet, &listing(previous));

@@ -124,7 +124,8 @@ impl History {
     /// `promise` is the last verdict before the loss. After `ready`, no note of the failover excuses anything.
     fn allowed_repeats(&self, group: usize, promise: &Verdict, outage: Outage, failover: &Output) -> Repeats {
         let group = &self.groups[group];
-        let is_named = failover.stderr.lines().any(|line| line.starts_with("note:") && line.contains(group.name));
+        let calls_stale = |line: &str| line.contains("stale") || line.contains("lacks progress");
+        let is_named = failover.stderr.lines().any(|line| calls_stale(line) && line.contains(group.name));
         let is_shared = group.topic == self.plan.topics[0] && self.oracle.has_mistake(|it| it == Mistake::SharedTarget);
         let is_ready = promise.readiness == Readiness::Ready;
         match promise.group_point_ms {

@@ -158,7 +158,10 @@ fn draw_steps(random: &mut Random, acls: Acls) -> Vec<Step> {
     for _ in 0..=random.below(STEPS_MAX - mistakes.len() as u64) {
         let step = draw_ordinary_step(random, acls);
         let is_second_feed = matches!(step, Step::AddFeed(_)) && steps.iter().any(|it| matches!(it, Step::AddFeed(_)));
-        if is_second_feed {
+        // In a history, a year takes a minute. The fleet rightly reports a worker that restarts three times in it.
+        let restarts = |step: &Step| matches!(step, Step::RestartWorker | Step::KillWorker);
+        let is_third_restart = restarts(&step) && steps.iter().filter(|it| restarts(it)).count() == 2;
+        if is_second_feed || is_third_restart {
             continue;
         }
         steps.push(step);
