@@ -52,22 +52,21 @@ mapfile -t slow_variants < <(sed -E 's/#.*//; s/[[:space:]]+//g; /^$/d' tools/sl
 quick() {
   build_section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
   section "unit, property and CLI tests" run "${without_kafka[@]}"
-  start_in_background "$target/simulation.log" simulate_at_low_priority
+  start_in_background "$target/simulation.log" at_low_priority run --test seeds
   section "the demo, and the main jobs on real Kafka" run --test quick -- "${slow_variants[@]/#/--skip=}"
   section "finish the simulation" finish_background 30m
 }
 
-# The simulation has its own clock, so it can use the time in which other tests wait for brokers.
-simulate_at_low_priority() {
+# A test with its own clock can use the time in which other tests wait for brokers.
+at_low_priority() { # COMMAND...
   renice -n 19 -p "$BASHPID" >/dev/null
-  run --test seeds
+  "$@"
 }
 
 # They only compute, so one for each core is enough.
 scenarios() {
-  build_section "build the scenarios" tools/cargo.sh test --no-run --test faults --test histories
+  build_section "build the scenarios" tools/cargo.sh test --no-run --test faults
   section "scenarios in simulated time" run --test faults -- ::simulated --test-threads "$(nproc)"
-  section "histories in simulated time" run_histories in_simulated_time
 }
 
 histories() {
@@ -89,13 +88,15 @@ short_migrations=8
 faults() {
   local skipped=(--skip=::simulated "${only_timed[@]/#/--skip=}" "${slow_variants[@]/#/--skip=}")
   scenarios
-  build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}"
+  build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test histories
   build_section "build the programs" tools/cargo.sh build --bin replisome --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
+  start_in_background "$target/histories.log" at_low_priority run_histories in_simulated_time
   section "faults on real Kafka" run --test faults -- --skip=broker_outages:: --skip=three_brokers:: "${skipped[@]}"
   section "broker outages" run --test faults -- broker_outages:: "${skipped[@]}" --test-threads "$threads_with_outages"
   section "three brokers" run --test faults -- three_brokers:: "${skipped[@]}" --test-threads "$threads_with_many_brokers"
   section "generated migrations" "$chaos" migrations --rounds "$short_migrations"
+  section "finish the histories" finish_background 30m
   # It asserts limits on time.
   section "chaos" "$chaos" short
 }

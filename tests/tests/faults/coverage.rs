@@ -117,7 +117,7 @@ fn an_account_with_few_rights_is_told_what_it_lacks() {
     let page = Console::start(&fleet, &["--read-only"]).get("route?route=r");
     assert!(all.iter().all(|text| page.contains(text)), "{page}");
     says(&fleet, "route switch r", 4, &denials);
-    says(&fleet, "route switch r --now --dry-run", 0, &denials);
+    says(&fleet, "route switch r --now --dry-run", 4, &denials);
     says(&fleet, "verify --route r", 1, &["access is denied: hidden-z"]);
     says(&fleet, "group move hidden-g --route r --to east", 4, &["denied at cluster west"]);
 

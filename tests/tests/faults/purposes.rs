@@ -150,3 +150,30 @@ fn the_routes_of_an_aggregate_in_one_file_are_all_feeds() {
     assert_eq!(sites.offset(East, group, topic), None);
     assert_eq!(sites.json(&format!("apply -f {}", file.display()))["changes"], json!([]));
 }
+
+#[scenario]
+fn the_age_of_a_named_group_grows_while_another_source_holds_it_back() {
+    let [topic, group] = ["held-back-orders", "held-back-billing"];
+    let sites = two_regions(topic, group);
+    for source in ["north", "west"] {
+        sites.ok(&format!(
+            "route add {source} --source {source} --target east --include {topic} --groups {group} --acls off"
+        ));
+        sites.ok(&format!("route wait {source}"));
+    }
+    let north = Admin::new(shared_with_users().bootstrap());
+    let age = || field(&sites, "west", "failover_loss")["group_age_seconds"].as_f64();
+    north.commit(group, topic, 0, 30, "");
+    sites.wait_for_offset(East, group, topic, Some(50));
+    wait_for_value("whether the group is current", &true, || age().is_some_and(|age| age < 10.0));
+
+    // Nobody reads these, so the group would read all later records of west again.
+    sites.set_offset(West, group, topic, 100);
+    Producer::new(shared_with_users().bootstrap()).send_all(topic, &records("unread", 5));
+    sites.ok("route wait north");
+    sites.write(West, topic, 5);
+    sites.set_offset(West, group, topic, 105);
+    wait_for_value("whether the group is behind", &true, || age().is_some_and(|age| age > 15.0));
+    north.commit(group, topic, 0, 35, "");
+    wait_for_value("whether the group is current", &true, || age().is_some_and(|age| age < 10.0));
+}

@@ -105,7 +105,8 @@ fn a_failover_shows_the_last_results_instead_of_warnings_about_the_lost_source()
     let failover = sites.json("route failover r");
     let checks = failover["checks"].as_array().expect("a list");
     assert!(checks.iter().all(|check| check["result"] != "warning"), "{failover:#}");
-    assert!(checks.iter().any(|check| check["names"] == json!([group]) && check["result"] == "ok"), "{failover:#}");
+    let of_group = checks.iter().find(|check| check["names"] == json!([group])).expect("a result for the group");
+    assert!(of_group["detail"].to_string().contains("synced when the source last responded"), "{failover:#}");
 }
 
 /// `PREFIX-billing` reads the topic `PREFIX-orders`, and `PREFIX-payroll` another one. West has ACLs for each.

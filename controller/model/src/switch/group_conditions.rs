@@ -69,8 +69,11 @@ pub(super) fn all(observed: &Observation, plan: &SwitchPlan, lacks_source: bool,
             conditions.extend(findings(group, plan, outage, unread_bound));
         }
         if conditions.is_empty() {
-            let detail = if lacks_source { "synced when the source last responded" } else { "synced" };
-            conditions.push(Condition::ok(Code::GroupsBehind, detail));
+            let last = "synced when the source last responded; what it has read since then is read again";
+            conditions.push(match lacks_source {
+                true => Condition::failed(Code::GroupsBehind, last, ""),
+                false => Condition::ok(Code::GroupsBehind, "synced"),
+            });
         }
         for condition in conditions {
             let key = (condition.code.rule().effect(condition.state), condition.detail.clone());

@@ -88,6 +88,7 @@ fn findings_in_figures(route: &Route, has_source: bool) -> Vec<Finding> {
         (None, _) if !route.groups.is_empty() => findings.push((Code::GroupsBehind, ConditionState::Unknown)),
         // One of them has never been current.
         (Some(1..), None) => findings.push((Code::GroupsBehind, ConditionState::Failed)),
+        (Some(0), None) => findings.push((Code::GroupsBehind, ConditionState::Unknown)),
         (_, Some(seconds)) if has_source && seconds > BEHIND_SECONDS_MAX => {
             findings.push((Code::GroupsBehind, ConditionState::Failed));
         }

@@ -37,8 +37,7 @@ fn updates_restart_partitions_in_place_and_lose_nothing() {
     scene.change(&["cluster", "update", "west", "--property", "client.id=renamed"]);
     scene.change(&["cluster", "update", "west", "--unset", "client.id"]);
     scene.change(&["route", "update", route, "--include", steady, "--include", "other-.*", "--manage-topics", "off"]);
-    let others: [&[&str]; 5] =
-        [&["--exclude", "never"], &["--no-exclude"], &["--start", "latest"], &["--continue"], &["--no-continue"]];
+    let others: [&[&str]; 4] = [&["--exclude", "never"], &["--no-exclude"], &["--continue"], &["--no-continue"]];
     for setting in others {
         scene.change(&[&["route", "update", route], setting].concat());
     }

@@ -199,7 +199,7 @@ fn apply_limits(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, p
     }
     let Some(combined) = combined else { return };
     let offset = combined.offset.max(position.target_start);
-    position.next_at_target = Some(offset);
+    position.own_limit = position.next_at_target.replace(offset);
     // The metadata of one source does not describe the records of the others.
     let kept = current.filter(|current| current.next_offset.0 <= offset);
     position.metadata = kept.map(|current| current.metadata.clone()).unwrap_or_default();

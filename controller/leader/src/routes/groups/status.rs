@@ -166,6 +166,8 @@ pub struct Position {
     /// The translated offset, once it is known. If several routes write the partition, this is the offset of the first
     /// unread record of any of them.
     pub next_at_target: Option<i64>,
+    /// In such a partition, the translation by this route alone.
+    pub own_limit: Option<i64>,
     /// Set if `next_at_target` skips copies of unread records that the source has deleted: the offset of the first one.
     pub purged_from: Option<i64>,
     /// Whether the translation is known, and all records before `next_at_source` are copied.
@@ -411,6 +413,7 @@ impl Position {
             metadata: String::new(),
             target_start: 0,
             next_at_target: None,
+            own_limit: None,
             purged_from: None,
             is_copied: false,
             is_exact: false,

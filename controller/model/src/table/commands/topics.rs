@@ -344,9 +344,12 @@ impl State {
         if !self.supports(Feature::FormerCopies) || source == TopicId::NONE || target == TopicId::NONE {
             return;
         }
-        let translations = self.routes[route].synced.translations.iter();
-        let followed = translations.filter(|(_, it)| !it.is_in_use && it.offsets.contains_key(&topic.target));
-        let groups = followed.map(|(group, _)| group.clone()).take(FORMER_NAMES_MAX - 1).collect();
+        let synced = &self.routes[route].synced;
+        let followed =
+            synced.translations.iter().filter(|(_, it)| !it.is_in_use && it.offsets.contains_key(&topic.target));
+        // A route can be removed before it has synced the groups that it has taken over.
+        let unsynced = synced.groups.iter().filter(|group| !synced.translations.contains_key(*group));
+        let groups = followed.map(|(group, _)| group).chain(unsynced).take(FORMER_NAMES_MAX - 1).cloned().collect();
         self.former_copies.push_back(FormerCopy { ids, groups });
         let mut names: usize = self.former_copies.iter().map(|copy| 1 + copy.groups.len()).sum();
         while let Some(oldest) = self.former_copies.pop_front_if(|_| names > FORMER_NAMES_MAX) {

@@ -6,7 +6,7 @@
 //!
 //! The oldest partition counts. The age grows while a group cannot be read, translated exactly or committed. A group
 //! has none if its home is the target, if it runs there, or if it cannot be moved. The age leaves out what
-//! a group reads again because several routes write its partition, or because it is a share group.
+//! a group reads again because it is a share group.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +28,8 @@ pub(crate) struct Ages(BySide<BTreeMap<String, VecMap<TopicPartition, History>>>
 struct History {
     /// The newest sample that the target has reached, and the group's offset at the target then.
     reached: Option<(Instant, i64)>,
+    /// A later sample, with the offset that the group must get at the target. Another route can hold it before that.
+    copied: Option<(Instant, i64)>,
     /// Later offsets at the source, and when each was last read. Both ascend.
     samples: Vec<(i64, Instant)>,
 }
@@ -66,16 +68,18 @@ impl History {
         self.add_sample(position.next_at_source, read_at);
         let Some(at_target) = at_target else { return };
         if self.reached.is_some_and(|(_, offset)| at_target < offset) {
-            self.reached = None;
+            (self.reached, self.copied) = (None, None);
         }
         if position.next_at_target == Some(at_target)
             && let Some(until) = position.translated_until
         {
             let count = self.samples.partition_point(|(offset, _)| *offset <= until);
             let newest = self.samples.drain(..count).next_back();
-            if let Some((_, time)) = newest {
-                self.reached = Some((time, at_target));
-            }
+            let newest = newest.map(|(_, time)| (time, position.own_limit.unwrap_or(at_target)));
+            let is_reached = |(_, needed): &(Instant, i64)| *needed <= at_target;
+            let reached = newest.filter(is_reached).or(self.copied.filter(is_reached));
+            self.copied = self.copied.filter(|_| reached.is_none()).or(newest);
+            self.reached = reached.map(|(time, _)| (time, at_target)).or(self.reached);
             self.samples.shrink_to_fit();
         }
     }
