@@ -176,4 +176,8 @@ fn the_age_of_a_named_group_grows_while_another_source_holds_it_back() {
     wait_for_value("whether the group is behind", &true, || age().is_some_and(|age| age > 15.0));
     north.commit(group, topic, 0, 35, "");
     wait_for_value("whether the group is current", &true, || age().is_some_and(|age| age < 10.0));
+
+    // No failover replaces the offsets of a test in a shared topic.
+    sites.set_offset(East, group, topic, 7);
+    wait_for_value("the codes", &json!(["groups-in-use"]), || field(&sites, "west", "readiness")["codes"].take());
 }

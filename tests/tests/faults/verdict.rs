@@ -47,7 +47,8 @@ fn a_topic_that_waits_for_its_first_copy_makes_a_standby_not_ready() {
     sites.create_topic(West, copied, 1, 0);
     sites.write_and_wait(West, copied, 10);
     wait_for_verdict(&sites, "not-ready", &["copying-waits"]);
-    assert!(sites.json("route describe r")["failover_loss"]["recovery_point"].is_null());
+    let loss = sites.json("route describe r")["failover_loss"].take();
+    assert!(loss["recovery_point"].is_null() && loss["group_age_seconds"].is_null(), "{loss}");
     assert_dry_run(&sites, 4, "not-ready");
     sites.expect("route failover r --dry-run", 4, &["nothing of it is copied yet"]);
     sites.expect("route switch r --wait 10s", 4, &[waiting]);

@@ -118,7 +118,11 @@ pub fn all(
             lag_seconds: lag_time.map(|time| time.as_secs_f64()),
             rpo_seconds: recovery_point_ms.map(|at_ms| (now_ms - at_ms) as f64 / 1e3),
             recovery_point_ms,
-            group_age_seconds: at_source.age_max(Instant::now()).map(|age| age.as_secs_f64()),
+            // The groups of a topic that was never copied are not known.
+            group_age_seconds: at_source
+                .age_max(Instant::now())
+                .filter(|_| !sum.has_undated_lag)
+                .map(|age| age.as_secs_f64()),
             groups_not_current: at_source.not_current(sum.lag),
             pause_reason: pauses.reason(name, None, None),
             source_seen_ms: observed.source_seen_ms(state, name),

@@ -137,9 +137,11 @@ fn diverged(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Vec<Condition> 
         homes.cluster(home)
     );
     let problem = about(homes, Code::GroupsDiverged, &detail, movable, remedy);
-    let ahead = others.into_iter().filter(|group| group.state == GroupState::Ahead);
+    let (ahead, mut behind): (Vec<_>, Vec<_>) = others.into_iter().partition(|group| group.state == GroupState::Ahead);
+    behind.retain(|group| group.is_shared() && !group.has_members_at(home.other()));
+    let behind = about(homes, Code::GroupsInUse, "groups keep old offsets of a test at the target", behind, remedy);
     let detail = format!("groups are ahead at cluster {standby}, and skip records unless they have read them there");
-    problem.into_iter().chain(about(homes, Code::GroupsAhead, &detail, ahead, remedy)).collect()
+    [problem, behind, about(homes, Code::GroupsAhead, &detail, ahead, remedy)].into_iter().flatten().collect()
 }
 
 fn about<'g>(
