@@ -107,7 +107,7 @@ fn a_failover_shows_the_last_results_instead_of_warnings_about_the_lost_source()
     let checks = failover["checks"].as_array().expect("a list");
     assert!(checks.iter().all(|check| check["result"] != "warning"), "{failover:#}");
     let of_group = checks.iter().find(|check| check["names"] == json!([group])).expect("a result for the group");
-    assert!(of_group["detail"].to_string().contains("synced when the source last responded"), "{failover:#}");
+    assert!(of_group["detail"].to_string().contains("since the source last responded"), "{failover:#}");
 }
 
 /// `PREFIX-billing` reads the topic `PREFIX-orders`, and `PREFIX-payroll` another one. West has ACLs for each.
@@ -139,8 +139,9 @@ fn only_the_acls_of_its_readers_are_copied_or_needed_and_missing_ones_stop_a_swi
     let east = KafkaCluster::start("verdict", Options { users: &[("admin", "secret")], ..Options::default() });
     let (sites, [at_west, at_east]) = with_acls("copiedacl", &east);
     sites.ok(&format!("{ADD} copiedacl-orders --acls on"));
+    sites.ok("route wait r");
     let expected = ["allow User:copiedacl-billing Read copiedacl-billing".to_owned()].into();
-    wait_for_value("the ACLs of groups", &expected, || at_east.acls(Resource::Group, "copiedacl-"));
+    assert_eq!(at_east.acls(Resource::Group, "copiedacl-"), expected, "the group could move now");
     wait_for_value("the exit code of the dry run", &0, || sites.run("route failover r --dry-run").code);
     assert_eq!(at_east.acls(Resource::Group, "copiedacl-"), expected);
     at_west.allow("copiedacl-late", &[Operation::Read], Resource::Topic, &["copiedacl-orders"]);

@@ -68,12 +68,11 @@ pub(super) fn all(observed: &Observation, plan: &SwitchPlan, lacks_source: bool,
         if group.role.needs_offsets() {
             conditions.extend(findings(group, plan, outage, unread_bound));
         }
-        if conditions.is_empty() {
-            let last = "synced when the source last responded; what it has read since then is read again";
-            conditions.push(match lacks_source {
-                true => Condition::failed(Code::GroupsBehind, last, ""),
-                false => Condition::ok(Code::GroupsBehind, "synced"),
-            });
+        if lacks_source && group.role.needs_offsets() {
+            let detail = "what it has read since the source last responded is read again";
+            conditions.push(Condition::failed(Code::GroupsBehind, detail, ""));
+        } else if conditions.is_empty() {
+            conditions.push(Condition::ok(Code::GroupsBehind, "synced"));
         }
         for condition in conditions {
             let key = (condition.code.rule().effect(condition.state), condition.detail.clone());

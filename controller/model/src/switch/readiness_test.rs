@@ -36,7 +36,7 @@ fn a_failover_without_the_source_says_how_old_the_results_for_groups_are() {
     let observed = Observation::of(&route(Lag::ZERO, vec![group("a", Synced, 50, 0)]), &plan);
     let lost = condition(Code::SourceReplaced, Unknown);
     let first = readiness(&observed, &[lost], &plan).into_iter().find(|found| found.name() == "groups").unwrap();
-    assert_eq!(first.text(), "a: synced when the source last responded; what it has read since then is read again");
+    assert_eq!(first.text(), "a: what it has read since the source last responded is read again");
 }
 
 #[test]

@@ -71,7 +71,11 @@ pub async fn for_switch(
     let results = results_of(&checker.handle, route);
     let scope = stored_scope(checker, route, Purpose::Switch(plan.clone()), &results).await?;
     // A failover does not wait for the source, so what it finds is no result for `status`.
-    list::run(&scope, (!plan.is_failover()).then_some(&results)).await
+    let mut conditions = list::run(&scope, (!plan.is_failover()).then_some(&results)).await?;
+    if plan.is_failover() {
+        results.replace_unknown(&mut conditions);
+    }
+    Ok(conditions)
 }
 
 /// All conditions of a switch: the fresh ones, and those of the tasks about which these say nothing.

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 const UNLISTED: [Code; 2] = [Code::GroupsUnselected, Code::WritesDenied];
 /// The readiness is unknown until these have had a result.
 const REQUIRED: [Code; 2] = [Code::AclsMissing, Code::UsersMissing];
+const OF_ACCESS: [Code; 4] = [Code::AclsMissing, Code::AclsExtra, Code::UsersMissing, Code::QuotasMissing];
 
 /// In the order of their codes. Clones share them.
 #[derive(Clone, Default)]
@@ -25,6 +26,23 @@ impl Results {
         known.retain(|old| old.state != ConditionState::Unknown || !is_checked(old));
         *known = refresh(std::mem::take(&mut known), fresh.to_vec());
         known.sort_by_key(|condition| condition.code);
+    }
+
+    /// Gives the comparisons of access their last results, where the source has not responded now.
+    pub fn replace_unknown(&self, conditions: &mut Vec<Condition>) {
+        let known = self.0.lock();
+        let last = |code| known.iter().find(|old| old.code == code && old.state != ConditionState::Unknown);
+        conditions.retain_mut(|new| {
+            if new.state != ConditionState::Unknown || !OF_ACCESS.contains(&new.code) {
+                return true;
+            }
+            let Some(old) = last(new.code) else {
+                // A comparison that has found no quotas leaves no result.
+                return new.code != Code::QuotasMissing || last(Code::AclsMissing).is_none();
+            };
+            *new = Condition { detail: format!("at the last comparison: {}", old.detail), ..old.clone() };
+            true
+        });
     }
 
     pub fn listed(&self) -> Vec<Condition> {

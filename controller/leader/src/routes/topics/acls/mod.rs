@@ -31,6 +31,7 @@ use kafka_core::client::acl::{Acl, AclIndex, Resource};
 use kafka_core::error::{Error, ErrorKind};
 use model::command_log::CommandLog;
 use model::condition::{Code, Condition};
+use model::coverage::SourceGroups;
 use model::fence::{OwnAcls, copies_of_a_fence};
 use model::table::{AddedAcl, EventKind, NewEvent, SyncChange};
 use tokio::time::Instant;
@@ -38,6 +39,7 @@ use tokio::time::Instant;
 use super::outcome::Inspection;
 use super::view::RouteView;
 use crate::clusters::Cluster;
+use crate::routes::readers;
 use permissions::{Names, is_for_fleet};
 
 pub(crate) use check::check;
@@ -206,7 +208,17 @@ impl Acls {
             true => _ = self.history.withheld.get_or_insert_with(|| here.clone()),
             false => self.history.withheld = Some(BTreeSet::new()),
         }
-        let is_reader = |group: &str| view.synced.has_group(group) || view.groups_at_target.contains(group);
+        // The sync finds the readers of a topic only after its first copy, and such a group can move at once.
+        let has_first_copy = topics.keys().any(|topic| view.facts(topic).is_none());
+        let found = match has_first_copy && view.settings.has_unnamed_groups() {
+            true => readers::read(source.admin(), |_| true)?,
+            false => SourceGroups::new(),
+        };
+        let is_reader = |group: &str| {
+            view.synced.has_group(group)
+                || view.groups_at_target.contains(group)
+                || found.get(group).into_iter().flatten().any(|topic| topics.contains_key(topic))
+        };
         let mut wanted = names.with_readers(&view.settings, is_reader).translate(here);
         // After a restore, the denials at the source can be those of the fence, and would close the active cluster.
         if target.acls()?.is_some_and(|acls| OwnAcls::of(&log.read(), &view.target.name).is_lifted(acls)) {
