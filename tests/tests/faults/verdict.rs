@@ -141,7 +141,9 @@ fn only_the_acls_of_its_readers_are_copied_or_needed_and_missing_ones_stop_a_swi
     sites.ok(&format!("{ADD} copiedacl-orders --acls on"));
     sites.ok("route wait r");
     let expected = ["allow User:copiedacl-billing Read copiedacl-billing".to_owned()].into();
-    assert_eq!(at_east.acls(Resource::Group, "copiedacl-"), expected, "the group could move now");
+    sites.move_group("copiedacl-billing", East);
+    assert_eq!(at_east.acls(Resource::Group, "copiedacl-"), expected, "the group starts now");
+    sites.move_group("copiedacl-billing", West);
     wait_for_value("the exit code of the dry run", &0, || sites.run("route failover r --dry-run").code);
     assert_eq!(at_east.acls(Resource::Group, "copiedacl-"), expected);
     at_west.allow("copiedacl-late", &[Operation::Read], Resource::Topic, &["copiedacl-orders"]);

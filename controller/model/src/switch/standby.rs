@@ -25,6 +25,8 @@ pub fn evaluate(route: &Route, has_waiting_topic: bool, findings: impl IntoItera
     let counts = |&(code, state): &Finding| match code {
         // A lost source causes these, too.
         Code::InspectionFailed | Code::GroupSyncFailed => has_source && state == ConditionState::Failed,
+        // A dry run can notice that before the leader does.
+        Code::SourceReplaced => state == ConditionState::Failed,
         _ => harms_applications(code),
     };
     let waits = has_waiting_topic.then_some((Code::CopyingWaits, ConditionState::Failed));

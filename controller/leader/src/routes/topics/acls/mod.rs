@@ -31,7 +31,6 @@ use kafka_core::client::acl::{Acl, AclIndex, Resource};
 use kafka_core::error::{Error, ErrorKind};
 use model::command_log::CommandLog;
 use model::condition::{Code, Condition};
-use model::coverage::SourceGroups;
 use model::fence::{OwnAcls, copies_of_a_fence};
 use model::table::{AddedAcl, EventKind, NewEvent, SyncChange};
 use tokio::time::Instant;
@@ -60,6 +59,8 @@ pub(crate) struct Acls {
     problems: Vec<Condition>,
     /// Whether the last inspection has added ACLs, or has prepared that.
     is_adding: bool,
+    /// The groups that read the topics of the route when the latest of them was about to be copied.
+    first_readers: BTreeSet<String>,
 }
 
 /// What earlier inspections have seen. Pure.
@@ -209,15 +210,13 @@ impl Acls {
             false => self.history.withheld = Some(BTreeSet::new()),
         }
         // The sync finds the readers of a topic only after its first copy, and such a group can move at once.
-        let has_first_copy = topics.keys().any(|topic| view.facts(topic).is_none());
-        let found = match has_first_copy && view.settings.has_unnamed_groups() {
-            true => readers::read(source.admin(), |_| true)?,
-            false => SourceGroups::new(),
-        };
+        if view.settings.has_unnamed_groups() && topics.keys().any(|topic| view.facts(topic).is_none()) {
+            let mut groups = readers::read(source.admin(), |_| true)?;
+            groups.retain(|_, read| read.iter().any(|topic| topics.contains_key(topic)));
+            self.first_readers = groups.into_keys().collect();
+        }
         let is_reader = |group: &str| {
-            view.synced.has_group(group)
-                || view.groups_at_target.contains(group)
-                || found.get(group).into_iter().flatten().any(|topic| topics.contains_key(topic))
+            view.synced.has_group(group) || view.groups_at_target.contains(group) || self.first_readers.contains(group)
         };
         let mut wanted = names.with_readers(&view.settings, is_reader).translate(here);
         // After a restore, the denials at the source can be those of the fence, and would close the active cluster.
